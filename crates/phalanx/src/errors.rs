@@ -12,7 +12,7 @@ use crate::terminal::one_line;
 #[error("{0}")]
 pub(crate) struct WrongUsage(pub(crate) Explanation);
 
-/// Creates a [`WrongUsage`] error.
+/// Creates a [`WrongUsage`] error for an invalid flag or setting, which makes the program exit with code 2.
 pub(crate) fn wrong_usage(why: impl Into<Explanation>) -> anyhow::Error {
     WrongUsage(why.into()).into()
 }

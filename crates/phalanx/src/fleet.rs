@@ -25,13 +25,15 @@ const NAME_CHARACTERS: usize = 40;
 
 pub(crate) struct Fleet(PathBuf);
 
-/// One node in a fleet, identified by the name of its cluster.
+/// One node in a fleet, which is one operator's nodes in several clusters. A fleet has one node per cluster, so the cluster's name
+/// identifies the node.
 pub(crate) struct Member {
     pub(crate) name: String,
     pub(crate) directory: PathBuf,
 }
 
-/// The P2P, monitoring and validator API ports of a node in a fleet. All three are derived from the cluster's number.
+/// The P2P, monitoring and validator API ports of one of the nodes that an operator runs on the same machine. Each node is assigned a
+/// number from 1 to `MOST_CLUSTERS`, which this type holds, and all three ports are derived from it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ports(u16);
 
@@ -44,8 +46,8 @@ impl Ports {
         self.0
     }
 
-    /// Returns the `Ports` that include `port`, if any. A fleet assigns each of its nodes three ports (P2P, monitoring and validator API),
-    /// derived from the cluster's number.
+    /// Returns the set of three node ports (P2P, monitoring and validator API) to which `port` belongs. Returns `None` if `port` is not one
+    /// that is ever assigned to a node automatically.
     pub(crate) fn around(port: u16) -> Option<Ports> {
         if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
     }
@@ -94,7 +96,8 @@ impl Fleet {
         Ok(Fleet(path.to_owned()))
     }
 
-    /// Returns the fleet that contains this node directory, if any, and the cluster's name in that fleet.
+    /// If the data directory `node` is directly inside a fleet directory, which holds one operator's nodes in several clusters, returns
+    /// that fleet. Also returns the name of `node`, which serves as its cluster's name.
     pub(crate) fn around(node: &Path) -> Option<(Fleet, String)> {
         let node = std::path::absolute(node).ok()?;
         // The default directory of a single node may lie anywhere.
@@ -115,8 +118,8 @@ impl Fleet {
         Member { name: name.to_owned(), directory: self.0.join(name) }
     }
 
-    /// Returns the fleet's members, sorted by name: every cluster that has ports assigned or a directory with node files. If `named` is not
-    /// empty, returns only those clusters.
+    /// Returns the operator's nodes in this fleet directory, one per cluster, sorted by cluster name. A node counts if it has a
+    /// subdirectory with node files, or an entry in `fleet-ports.json`. If `named` is not empty, returns only the nodes of those clusters.
     pub(crate) fn members(&self, named: &[String]) -> anyhow::Result<Vec<Member>> {
         let ports = self.ports()?;
         let mut members = Vec::new();
@@ -184,7 +187,8 @@ impl Fleet {
         Ok(moved_to)
     }
 
-    /// Returns true if [`Fleet::remove`] may have archived a directory with this name. Also true if the archive cannot be read.
+    /// Returns true if a node with this name was removed earlier, judging by the archive to which [`Fleet::remove`] moves a node's data
+    /// directory. Also true if the archive exists but cannot be read, since a removal then cannot be ruled out.
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         let is_of_name = |entry: fs::DirEntry| {
             entry.file_name().to_string_lossy().rsplit_once('-').is_some_and(|(its, _time)| its == name)
@@ -195,7 +199,8 @@ impl Fleet {
         }
     }
 
-    /// Locks the port list against changes by other commands, until the returned file is closed.
+    /// Locks the fleet directory until the returned file is closed, so that other commands cannot change `fleet-ports.json`, which assigns
+    /// ports to the nodes. Has no effect on a file system without locks.
     pub(crate) fn claim(&self) -> anyhow::Result<File> {
         let claim = File::open(&self.0)
             .with_context(|| format!("cannot read the fleet directory {}", self.0.display()))?;

@@ -19,15 +19,17 @@ use zeroize::Zeroizing;
 
 use crate::errors::Help;
 
-/// The name of the systemd credential.
+/// The name of the systemd credential that holds the passphrase of the node's keystores.
 const CREDENTIAL: &str = "validator-keys-password";
 
-/// The environment variable that gives a restarted program its process ID and the passphrase pipe's descriptor. Child processes inherit the
-/// variable, but ignore it because their IDs differ.
+/// The environment variable that tells the node where to read the keystore passphrase after it has restarted itself with `exec`. Its value
+/// is `pid:descriptor`, where the descriptor is that of a pipe.
+///
+/// `exec` keeps the process ID. Child processes inherit the variable too, but ignore it because their IDs differ.
 const PIPE: &str = "_PHALANX_PASSPHRASE_PIPE";
 
-/// The maximum length of a cached passphrase. A terminal does not accept lines longer than this, and any pipe can buffer this much without
-/// a reader.
+/// The maximum length of a passphrase that the node passes on through a pipe when it restarts itself. The pipe has no reader until after
+/// the restart, and any pipe can buffer this much. A terminal does not accept longer lines either.
 const MAX_BYTES: usize = 4_096;
 
 /// A new passphrase with fewer characters gets a warning.
@@ -36,8 +38,10 @@ const ADVISED_LENGTH: usize = 12;
 const ATTEMPTS: usize = 3;
 const CONTROL_C: u8 = 3;
 
-/// Returns the passphrase for reading the keystores in a directory. Prompts only if no keystore has a password file, so that one lost file
-/// does not leave an unattended node waiting for input.
+/// Returns the passphrase for reading the keystores in a directory. If none was supplied, prompts for it, but only if none of the keystores
+/// has its own password file.
+///
+/// If only some have one, the other files may have been lost. A prompt would then leave an unattended node waiting for input.
 pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
     if let Some(passphrase) = at_hand(file)? {
         return Ok(Some(passphrase));
@@ -201,8 +205,8 @@ pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Reads the passphrase from the pipe that this process left open for itself before restarting. `variable` has the form `pid:descriptor`,
-/// and comes from the environment variable that `PIPE` names.
+/// Reads the keystore passphrase from the pipe that this process left open before it restarted itself with `exec`. `variable` is the value
+/// of `_PHALANX_PASSPHRASE_PIPE`, in the form `pid:descriptor`.
 fn handed_on(variable: String) -> Option<Passphrase> {
     let descriptor: RawFd = variable.strip_prefix(&format!("{}:", std::process::id()))?.parse().ok()?;
     if descriptor <= 2 {
@@ -234,7 +238,8 @@ fn source(file: Option<&Path>) -> Option<PathBuf> {
     file.map(Path::to_owned).or_else(|| credential().filter(|path| path.is_absolute() && path.exists()))
 }
 
-/// The controlling terminal (`/dev/tty`), for passphrase prompts. Stdin is not used, because it may carry an invitation or a list.
+/// The controlling terminal (`/dev/tty`), for passphrase prompts. Stdin is not used, because other input for the command may be piped to
+/// it.
 struct Terminal(File);
 
 impl Terminal {

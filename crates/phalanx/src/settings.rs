@@ -52,8 +52,8 @@ use crate::errors::{explain, wrong_usage};
 /// `last-start.toml`. Packages use it to supply their defaults.
 const DEFAULT_PREFIX: &str = "default-";
 
-/// The `PHALANX_*` environment variables that are not settings. A restarting node sets `PHALANX_JUDGED_LOCK` for itself.
-/// `PHALANX_GIT_COMMIT` is a build variable that may reach the node through a `.env` file.
+/// The `PHALANX_*` environment variables that are not settings. A restarting node sets `PHALANX_JUDGED_LOCK` for itself, to avoid verifying
+/// the cluster lock's wallet signatures again. `PHALANX_GIT_COMMIT` is a build variable that may reach the node through a `.env` file.
 const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 
 /// Where a setting comes from.
@@ -154,7 +154,8 @@ pub(crate) struct Settings {
     /// The defaults that a package or container image supplies, as config keys that start with [`DEFAULT_PREFIX`]. They are stored without
     /// the prefix, and apply only if no other source sets the flag.
     package_defaults: Vec<Setting>,
-    /// The listen addresses that the fleet assigned to the node.
+    /// The listen addresses assigned to this node as part of a fleet, which is one operator's nodes in several clusters. Empty for a
+    /// standalone node.
     fleet_ports: Vec<Setting>,
     /// Whether the config file written by `phalanx up` tells the node to sign with its own keystores.
     has_keystores_of_up: bool,
@@ -162,12 +163,15 @@ pub(crate) struct Settings {
     is_like_up: bool,
     /// The content of `last-start.toml`.
     last_start: LastStart,
-    /// The flags that release 0.7.0 remembered between starts, and that this start migrates into the node's `phalanx.toml`.
+    /// The names of the flags that this start of the node has to move from `last-start.toml` into `phalanx.toml`. Release 0.7.0 remembered
+    /// these flags between starts, so they are moved to keep them in effect after an upgrade.
     unmigrated: BTreeSet<String>,
-    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, held back until the other sources have been read. Each applies only
-    /// if related settings are unchanged. For example, beacon node headers apply only if the beacon nodes are the same.
+    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`. Each applies only if related settings have not changed since the
+    /// upgrade. For example, beacon node headers apply only to the same beacon nodes. They wait here until all flags, environment variables
+    /// and config files have been read.
     deferred: Vec<Deferred>,
-    /// The config lines migrated from 0.7.0 that no longer apply.
+    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, but that no longer apply. An example is the HTTP headers for beacon
+    /// nodes that have since been replaced. They are collected so that their lines can be commented out.
     outdated: Vec<Setting>,
     pub(crate) warnings: Vec<String>,
     /// Warnings about lines in the operator's config files that are unknown, invalid or not node settings. The node ignores those lines and
@@ -236,8 +240,8 @@ impl Settings {
         names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned()).collect()
     }
 
-    /// Parses `words` as the arguments of [`Settings::command`]. Reads no environment variables or config files, because `words` must
-    /// already contain all settings, as `completed` returns them.
+    /// Parses `words` as the arguments of [`Settings::command`]. Reads no environment variables or config files, so `words` must already
+    /// contain the settings from all sources. `Settings::completed` builds such a command line.
     pub(crate) fn parse(&mut self, words: Vec<OsString>) -> anyhow::Result<Arguments> {
         let parser = self.parser(self.program.clone(), &self.command.split(' ').collect::<Vec<_>>());
         let matches = parser.try_get_matches_from(words).map_err(without_secrets)?;
@@ -357,7 +361,8 @@ impl Settings {
         run.chain(self.program.get_arguments()).any(|flag| is_named(flag, name))
     }
 
-    /// Returns true if the command accepts all flags of `phalanx run`.
+    /// Returns true if the command takes a node's whole configuration, meaning all flags of `phalanx run`. Only such commands have
+    /// `--trust-ledger`, so that flag serves as the test.
     fn describes_node(&self) -> bool {
         self.flag("trust-ledger").is_some()
     }

@@ -10,7 +10,7 @@ use anyhow::Context;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Whether the process was started at a terminal, and not with `nohup`.
+/// Whether the process should stop when its terminal closes. True if it was started at a terminal, and not with `nohup`.
 static ENDS_WITH_TERMINAL: AtomicBool = AtomicBool::new(false);
 
 /// Listens for the shutdown signals, SIGINT and SIGTERM.
@@ -91,8 +91,10 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Keeps this process immune to SIGHUP across `exec`, by setting the signal to ignored. Does nothing if the process is meant to end with
-/// its terminal. Call this before `exec`.
+/// Call this just before Phalanx restarts itself with `exec`. It sets SIGHUP to ignored, because `exec` removes this process's signal
+/// handler, and a SIGHUP would then kill the restarted program.
+///
+/// Does nothing if this process was started from a terminal without `nohup`, because closing the terminal should then stop it.
 pub(crate) fn hand_on() {
     if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
         node::process::ignore_hangups();

@@ -33,7 +33,7 @@ pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) ->
     work.await
 }
 
-/// Calls [`waiting_for`] with a message about slow beacon nodes.
+/// Awaits `work`. If that takes unexpectedly long, prints that the command is still waiting for the beacon nodes (see [`waiting_for`]).
 pub(crate) async fn waiting_for_chain<T>(work: impl Future<Output = T>) -> T {
     waiting_for("the beacon nodes to respond; `phalanx check` shows which one is slow", work).await
 }

@@ -37,7 +37,8 @@ pub struct Outcome {
     /// The shares with an invalid partial signature, in ascending order. Unused partial signatures are checked only if the first
     /// combination fails.
     pub culprits: Vec<ShareIndex>,
-    /// The number of pairing checks that included this item's signatures. The number is 1 if the first combination was valid.
+    /// The number of pairing checks that included this validator's partial or combined signatures. It is 1 if the first attempt to combine
+    /// them gave a valid signature.
     pub checks: usize,
 }
 
@@ -102,7 +103,7 @@ pub fn combine(
     outcomes.remove(0)
 }
 
-/// The state of combining one batch of items.
+/// The working state for combining partial signatures into full signatures, for a batch of validators.
 struct Combination<'a> {
     threshold: u8,
     tasks: Vec<Task<'a>>,
@@ -167,8 +168,10 @@ impl<'a> Combination<'a> {
         failed.iter().map(|candidate| candidate.task).collect()
     }
 
-    /// Combines the partial signatures of each task, using only those with the given `status`. Skips a task if those signatures do not
-    /// reach the threshold.
+    /// Combines partial signatures into one unverified group signature per task. A task holds one validator's partial signatures for one
+    /// message.
+    ///
+    /// Uses only the partial signatures whose verification status is `status`. Skips a task if it has fewer of those than the threshold.
     fn combine_partials(&mut self, task_indices: &[usize], status: PartialStatus) -> Vec<Candidate> {
         let mut combined_tasks = Vec::with_capacity(task_indices.len());
         let mut sums = Vec::with_capacity(task_indices.len());

@@ -21,7 +21,8 @@ const MAX_SUBSETS: usize = 256;
 pub(crate) enum Lagrange {
     /// The weights as small integers over a common denominator: λᵢ = weightᵢ / denominator.
     Small { weights: Vec<i64>, denominator: i64 },
-    /// The weights λᵢ as scalars modulo the group order. Used when the weights are too large for the integers of `Small`.
+    /// The Lagrange weights as scalars modulo the group order. Used when the weights are too large for the `i64` fractions of the `Small`
+    /// variant.
     Wide { weights: Vec<Scalar> },
 }
 
@@ -113,11 +114,11 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Picks the `threshold` shares that are cheapest to interpolate. The shares in `available` must be distinct. Returns `None` if there
-    /// are too few shares.
+    /// Picks the `threshold` shares whose Lagrange interpolation is cheapest. The shares in `available` must be distinct. Returns `None` if
+    /// there are too few shares.
     ///
-    /// The search stops at the first subset that costs less than `DIVISION_COST`, the cost of dividing a point by the weights' denominator.
-    /// Searching further would take more time than it could save.
+    /// The search stops at the first subset that costs fewer than `DIVISION_COST` point additions. Searching further would take more time
+    /// than it could save.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {
@@ -241,7 +242,8 @@ struct Digits {
 }
 
 impl Digits {
-    /// A weight's absolute value must be below this limit. [`Digits::of`] triples the value, and the result must fit into 64 bits.
+    /// The exclusive upper limit on the absolute value of an integer passed to [`Digits::of`]. The conversion to signed binary digits
+    /// computes three times the value, which must fit into 64 bits.
     const MAGNITUDE_LIMIT: u64 = 1 << 62;
 
     /// Converts an integer to signed digits. Uses the non-adjacent form (NAF) if it has fewer non-zero digits than plain binary.

@@ -33,7 +33,8 @@ impl HashedMessage {
         Signature(self.0.into())
     }
 
-    /// Reverses [`HashedMessage::to_point`]. `point` is not a real signature. The type [`Signature`] only serves to carry a point of G2.
+    /// Rebuilds a hashed message from the output of [`HashedMessage::to_point`]. A hashed message and a signature are both points of G2, so
+    /// the [`Signature`] type is reused here. `point` is not a real signature.
     pub fn from_point(point: Signature) -> HashedMessage {
         HashedMessage(point.0.into())
     }

@@ -18,7 +18,8 @@ const CHALLENGE_TAG: &[u8] = b"BLS12381_XMD:SHA-256_SSWU_RO_";
 /// A Schnorr proof that a dealer knows its secret, in wire format: two big-endian integers modulo the group order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proof {
-    /// The hash that binds the proof to its dealer and to the dealer's commitment.
+    /// The Schnorr challenge: a hash of the prover's share number, the public key of its secret, and the public nonce. It keeps the proof
+    /// from being reused for another prover or key.
     pub challenge: [u8; 32],
     /// The response to the challenge. Only someone who knows the secret can compute this response.
     pub response: [u8; 32],
@@ -63,8 +64,8 @@ pub fn are_proved(dealer: ShareIndex, claims: &[(&Commitment, &Proof)]) -> Vec<b
     results
 }
 
-/// Returns the two terms of R = response·G − challenge·A₀, without computing them. R is the proof's public nonce. A₀ is the commitment's
-/// first point.
+/// Returns the formula that recovers a Schnorr proof's public nonce, for the caller to evaluate: response·G − challenge·A₀. G is the
+/// generator, and A₀ is the commitment's first point, the public key of the prover's secret.
 fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     let zero = Scalar::from_u64(0);
     let point = commitment.constant().0.into();

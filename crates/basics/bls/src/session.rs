@@ -32,7 +32,8 @@ impl SecretKey {
 }
 
 impl Signature {
-    /// Whether this is a valid signature of a ceremony's `message` by `key`.
+    /// Whether this is `key`'s signature of `message` under the *basic* scheme of the BLS signature standard. Key ceremonies use that
+    /// scheme, whose domain separation tag differs from the beacon chain's.
     #[must_use]
     pub fn verify_basic(&self, message: &[u8], key: &PublicKey) -> bool {
         // Subgroups were checked when signature and key were decoded.

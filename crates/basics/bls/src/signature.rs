@@ -126,14 +126,15 @@ impl fmt::Debug for PartialSignature {
     }
 }
 
-/// Decodes the signatures that `share` has made, one per message. The results are the same as with [`PartialSignature::from_bytes`].
+/// Decodes the signatures that `share` has made, one per message. The results are the same as with [`PartialSignature::from_bytes`], but
+/// can be faster to compute.
 ///
-/// `quorums` has one list per message. Each list holds decoded signatures from exactly `threshold` other shares. All lists must name the
-/// same shares.
+/// `quorums[i]` holds exactly `threshold` decoded signatures that other shares made of the same message as `signatures[i]`. All of these
+/// lists must come from the same shares.
 ///
-/// Any `threshold` signatures of a message determine the signatures of all other shares. So this function interpolates the expected
-/// signature of `share`, if that is cheaper than decoding. If the expected signature encodes to the given bytes, decoding is skipped. In a
-/// cluster of four, interpolating is four times as fast as decoding.
+/// Any `threshold` signatures of a message determine every other share's signature. So the expected signature is interpolated, if that is
+/// cheaper than decoding. The given bytes are then decoded only if they differ from it. In a cluster of four, interpolating is four times
+/// as fast as decoding.
 ///
 /// # Panics
 /// If `signatures` and `quorums` differ in length.

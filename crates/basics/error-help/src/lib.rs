@@ -1,9 +1,9 @@
-//! An error type that carries a cause, help lines for the operator, and the subject of the failure.
+//! An error type that carries a cause, help lines for the operator, and what failed, such as a file or a listening port.
 //!
 //! An error stays an [`Explanation`] until it is displayed. The terminal prints each piece of advice on its own `help:` line, while logs,
 //! alerts and tables use a single line. No code parses that text: a caller that acts on an error matches on its type, or on [`About`].
 //!
-//! Never here: the text of any particular error, and printing.
+//! Never here: the text of specific errors, or code that prints them. Both belong in other crates.
 
 #![forbid(unsafe_code)]
 
@@ -26,7 +26,8 @@ pub struct Explanation {
     /// Advice on how to fix the error. Each line is a sentence, or a phrase that starts in lower case, and has no trailing full stop.
     #[serde(rename = "remedies")]
     pub help_lines: Vec<String>,
-    /// The subject of the failure. It is boxed so that errors which contain an explanation stay small.
+    /// What failed, such as a file or a listening port, for callers to match on. It is boxed so that errors which contain an explanation
+    /// stay small.
     pub about: Box<About>,
 }
 

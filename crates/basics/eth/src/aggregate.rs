@@ -143,7 +143,7 @@ impl AggregateAndProof {
         either!(&self.0, inner => inner.aggregator_index)
     }
 
-    /// The aggregate.
+    /// Returns a copy of the aggregated attestation, without the aggregator's index and selection proof.
     pub fn aggregate(&self) -> Attestation {
         Attestation(match &self.0 {
             OfPreset::Mainnet(inner) => OfPreset::Mainnet(inner.aggregate.clone()),
@@ -156,7 +156,7 @@ impl AggregateAndProof {
         either!(&self.0, inner => &inner.aggregate.data)
     }
 
-    /// The number of members in the aggregated committees.
+    /// The total number of validators in the committees that the aggregate covers, whether or not they attested.
     pub fn size(&self) -> usize {
         either!(&self.0, inner => inner.aggregate.aggregation_bits.len())
     }

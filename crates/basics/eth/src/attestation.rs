@@ -80,7 +80,7 @@ pub struct AttestationData {
 pub struct SingleAttestation {
     /// The validator's committee.
     pub committee_index: CommitteeIndex,
-    /// The validator.
+    /// The attesting validator's index in the validator registry, not its position in the committee.
     pub attester_index: ValidatorIndex,
     /// The attestation data that was signed.
     pub data: AttestationData,

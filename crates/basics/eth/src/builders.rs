@@ -75,7 +75,7 @@ pub struct BuilderEntry {
     /// The minimum value of this builder's bid, in Gwei.
     #[serde(with = "quoted_u64")]
     pub min_bid: u64,
-    /// The weight of this builder's bid, in percent.
+    /// The weight of this builder's bid relative to the beacon node's local payload, in percent.
     #[serde(with = "quoted_u64")]
     pub builder_boost_factor: u64,
 }
@@ -85,15 +85,15 @@ pub struct BuilderEntry {
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderPreferencesEntry {
-    /// The proposer.
+    /// The public key of the validator that will propose the block.
     pub proposer_pubkey: PublicKeyBytes,
     /// The builder's URL.
     #[serde(with = "text")]
     pub url: ByteList<BUILDER_URL_MAX>,
     /// The signed message that authenticates the proposer to the builder.
     pub auth: SignedBuilderRequestAuth,
-    /// How much of a payment promised inside the execution payload counts towards the builder's bid, in Gwei. It is capped because the
-    /// chain does not enforce such a payment.
+    /// The most that the proposer trusts the builder to pay inside the execution payload, in Gwei. The chain does not enforce such a
+    /// payment, so it counts towards the builder's bid only up to this limit.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
 }

@@ -60,7 +60,7 @@ impl SyncCommitteeContribution {
         either!(&self.0, inner => inner.beacon_block_root)
     }
 
-    /// The subcommittee.
+    /// Returns which of the sync committee's four subcommittees (subnets) the aggregated signatures come from.
     pub fn subcommittee_index(&self) -> SubcommitteeIndex {
         either!(&self.0, inner => inner.subcommittee_index)
     }
@@ -102,7 +102,7 @@ impl ContributionAndProof {
         either!(&self.0, inner => inner.aggregator_index)
     }
 
-    /// The contribution.
+    /// Returns a copy of the aggregated sync subcommittee signatures that the aggregator is publishing.
     pub fn contribution(&self) -> SyncCommitteeContribution {
         SyncCommitteeContribution(match &self.0 {
             OfPreset::Mainnet(inner) => OfPreset::Mainnet(inner.contribution.clone()),
@@ -120,8 +120,8 @@ impl ContributionAndProof {
         either!(&self.0, inner => inner.contribution.subcommittee_index)
     }
 
-    /// The selection proof: slot and subcommittee, signed in the domain
-    /// [`SyncCommitteeSelectionProof`](crate::DomainType::SyncCommitteeSelectionProof).
+    /// Returns the proof that the validator was selected as an aggregator. This is its signature over the slot and the subcommittee index,
+    /// in the [`SyncCommitteeSelectionProof`](crate::DomainType::SyncCommitteeSelectionProof) domain.
     pub fn selection_proof(&self) -> SignatureBytes {
         either!(&self.0, inner => inner.selection_proof)
     }
@@ -150,7 +150,7 @@ impl SignedContributionAndProof {
         (message, signature)
     }
 
-    /// The aggregator.
+    /// Returns the index of the validator that aggregated the contribution and signed this message.
     pub fn aggregator_index(&self) -> ValidatorIndex {
         either!(&self.0, inner => inner.message.aggregator_index)
     }

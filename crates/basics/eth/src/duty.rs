@@ -35,7 +35,7 @@ pub struct AttesterDuty {
     pub slot: Slot,
     /// The validator.
     pub validator_index: ValidatorIndex,
-    /// The committee.
+    /// The index of the validator's beacon committee among the committees of `slot`.
     pub committee_index: CommitteeIndex,
     /// The number of validators in the committee.
     #[serde(with = "quoted_u64")]
@@ -64,7 +64,7 @@ pub struct ProposerDuty {
 pub struct PtcDuty {
     /// The validator's key.
     pub pubkey: PublicKeyBytes,
-    /// The validator.
+    /// The beacon chain index of the validator that has this duty.
     pub validator_index: ValidatorIndex,
     /// The slot whose payload the validator attests to.
     pub slot: Slot,

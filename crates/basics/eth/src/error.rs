@@ -18,8 +18,10 @@ pub enum DecodeError {
     /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
-    /// A block that a cluster node has blinded is inconsistent. From Gloas on, such a block must be self-built and come with an
-    /// `EnvelopeSummary` of its payload. Before Gloas, it must have no summary.
+    /// A cluster node has blinded a block (kept the execution payload to itself), and the result is not valid for the block's fork.
+    ///
+    /// From Gloas on, the block must be self-built and come with an `EnvelopeSummary`, which describes the payload. Before Gloas, it must
+    /// have no summary.
     #[error("the block does not match its payload metadata")]
     NotOwnPayload,
     /// A value exceeds a size limit of the chain's preset.
@@ -70,7 +72,7 @@ pub enum SpecError {
         key: &'static str,
         /// The preset that the configuration declares.
         preset: Preset,
-        /// The preset's value.
+        /// The value of `key` in Phalanx's built-in copy of `preset`.
         ours: u64,
         /// The beacon node's value.
         theirs: u64,

@@ -39,7 +39,7 @@ pub(crate) enum AttestationForm {
 /// The block formats, each named after the fork that introduced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BlockForm {
-    /// Blocks are published with one proof per blob.
+    /// Electra's format: the block contains its execution payload, and is published with one KZG proof per blob.
     Electra,
     /// Blocks are published with one proof per blob cell.
     Fulu,
@@ -65,7 +65,8 @@ impl Fork {
         self as u64
     }
 
-    /// The fork with this number.
+    /// Returns the fork that `number` identifies in messages between cluster nodes, or `None` if it is unknown. Forks are numbered in
+    /// order: Phase 0 is 0, Altair is 1, and so on.
     pub fn from_number(number: u64) -> Option<Fork> {
         Fork::ALL.into_iter().find(|fork| fork.number() == number)
     }
@@ -132,7 +133,8 @@ impl Fork {
         }
     }
 
-    /// Whether this fork uses the earlier duty due times, which are set by the `…_GLOAS` configuration keys.
+    /// True from Gloas on, when duties such as attestations are due earlier in the slot than in previous forks. The `…_GLOAS` keys of the
+    /// chain configuration set these deadlines.
     pub(crate) fn is_due_early(self) -> bool {
         self >= Fork::Gloas
     }
@@ -166,7 +168,8 @@ pub struct UnknownFork {
 impl TryFrom<u64> for Fork {
     type Error = UnknownFork;
 
-    /// The fork with this number.
+    /// Converts the number that identifies a fork in messages between cluster nodes. Forks are numbered in order: Phase 0 is 0, Altair is
+    /// 1, and so on.
     fn try_from(number: u64) -> Result<Fork, UnknownFork> {
         Fork::from_number(number).ok_or_else(|| UnknownFork { fork: format!("number {number}") })
     }

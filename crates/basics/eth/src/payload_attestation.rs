@@ -26,7 +26,7 @@ use crate::{Root, SignatureBytes, Slot, ValidatorIndex};
 pub struct PayloadAttestationData {
     /// The root of the slot's block. A committee member that saw no block does not attest.
     pub beacon_block_root: Root,
-    /// The slot.
+    /// The slot of the block whose payload is being attested to.
     pub slot: Slot,
     /// Whether the block's payload arrived before [`Spec::payload_due_ns`](crate::Spec::payload_due_ns).
     pub payload_present: bool,

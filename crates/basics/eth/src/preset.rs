@@ -58,7 +58,7 @@ impl Preset {
         2048
     }
 
-    /// `MAX_WITHDRAWALS_PER_PAYLOAD`.
+    /// Returns `MAX_WITHDRAWALS_PER_PAYLOAD`, the maximum number of withdrawals in one execution payload.
     pub fn withdrawals_per_payload(self) -> u64 {
         self.choose(16, 4)
     }

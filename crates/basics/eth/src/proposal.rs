@@ -52,7 +52,7 @@ pub struct ProposalParts {
     pub header: BeaconBlockHeader,
     /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub randao_reveal: SignatureBytes,
-    /// The graffiti.
+    /// The 32 bytes of arbitrary data that the proposer put in the block body.
     pub graffiti: Graffiti,
     /// The address that receives the payload's fees. For a Gloas block with a builder's payload, this is the address that the builder pays.
     pub fee_recipient: Address,
@@ -129,7 +129,8 @@ struct Form {
 }
 
 impl Form {
-    /// Returns the form of the signed proposal. In Gloas this is always the blinded form, because a block is published without its payload.
+    /// Returns the container type that the proposal has once it is signed. The type only changes in Gloas: a signed block is published
+    /// without its payload, so it always counts as blinded.
     fn signed(self) -> Form {
         Form { blinded: self.blinded || self.fork.blocks() == Ok(BlockForm::Gloas), ..self }
     }
@@ -202,7 +203,7 @@ impl Proposal {
         self.form.preset
     }
 
-    /// The fork.
+    /// Returns the fork whose block format this proposal uses, such as Electra or Gloas.
     pub fn fork(&self) -> Fork {
         self.form.fork
     }
@@ -253,8 +254,10 @@ impl Proposal {
         self.parts.is_self_built
     }
 
-    /// Whether the payload that the block commits to is available for publishing. Always true before Gloas, even for a blinded block. From
-    /// Gloas on, the payload must accompany the block, or be held by a builder or by the cluster node that blinded the block.
+    /// Whether someone is able to publish the block's execution payload. Only checked from Gloas on, so this is always true for earlier
+    /// forks.
+    ///
+    /// True if the payload is included in this proposal, held by an external builder, or held by the cluster node that built the block.
     pub fn has_payload(&self) -> bool {
         self.parts.has_payload
     }
@@ -313,7 +316,7 @@ impl Proposal {
         self.parts.own_payload_root
     }
 
-    /// The graffiti.
+    /// Returns the 32 bytes of arbitrary data that the proposer put in the block body.
     pub fn graffiti(&self) -> Graffiti {
         self.parts.graffiti
     }
@@ -338,8 +341,8 @@ impl Proposal {
     /// Returns the proposal in the form that goes into a `SignedProposal`.
     ///
     /// - A full Gloas proposal loses its payload, which is published separately.
-    /// - A block that a cluster node blinded becomes an ordinary blinded block, as a validator client would return it. `is_payload_held` is
-    ///   then false.
+    /// - A locally built block whose payload was removed by `blind` becomes an ordinary blinded block, as a validator client would return
+    ///   it. It no longer records that a cluster node holds the payload, so `is_payload_held` returns false.
     /// - Any other proposal is unchanged, including a full block before Gloas.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
@@ -425,7 +428,7 @@ impl SignedProposal {
         self.proposal.clone().sign(signature)
     }
 
-    /// The fork.
+    /// Returns the fork whose block format this proposal uses, such as Electra or Gloas.
     pub fn fork(&self) -> Fork {
         self.proposal.fork()
     }

@@ -29,7 +29,8 @@ pub struct BeaconCommitteeSelection {
 /// A selection proof for sync committee contributions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize)]
 pub struct SyncCommitteeSelection {
-    /// The validator.
+    /// The index of the sync committee member that `selection_proof` belongs to. The proof determines whether this validator is an
+    /// aggregator.
     pub validator_index: ValidatorIndex,
     /// The slot.
     pub slot: Slot,
@@ -39,11 +40,11 @@ pub struct SyncCommitteeSelection {
     pub selection_proof: SignatureBytes,
 }
 
-/// A query for whether a validator is an aggregator, in the format first proposed for distributed validators. The middleware combines the
-/// partial signatures and responds with yes or no.
+/// A validator client's query for whether a validator is an aggregator. Phalanx combines the nodes' partial selection proofs, and responds
+/// with only yes or no. This is an early API format for distributed validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AggregatorQuery {
-    /// The validator.
+    /// The index of the validator that may be an aggregator.
     pub validator_index: ValidatorIndex,
     /// The validator's committee.
     pub committee_index: CommitteeIndex,

@@ -119,7 +119,7 @@ pub struct Spec {
     pub forks: Vec<ScheduledFork>,
     /// The first scheduled fork that is not in [`Fork::ALL`]. A scheduled change of the slot duration also counts as an unknown fork.
     pub newer_fork: Option<NewerFork>,
-    /// When duties are due before Gloas.
+    /// How far into its slot each duty is due. Applies to slots before the Gloas fork; later slots use `due_gloas`.
     pub due: DueTimes,
     /// When duties are due from Gloas on.
     pub due_gloas: DueTimes,

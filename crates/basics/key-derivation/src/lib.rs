@@ -1,9 +1,9 @@
-//! PBKDF2 key derivation for keystores, in its own crate so that it is always optimised.
+//! PBKDF2 key derivation for keystores, in its own crate so that it is optimised even in debug builds.
 //!
-//! The library's function is generic, so it is compiled at the optimisation level of the calling crate. This crate is that caller and is
-//! optimised in every profile, so `custody` does not have to be.
+//! `pbkdf2::pbkdf2_hmac` is generic, so it is compiled at the optimisation level of the crate that calls it. Calling it from here means
+//! that `custody`, the crate that handles keystores, does not have to be optimised in every profile.
 //!
-//! **Never here:** anything else, since all of it would be optimised too.
+//! **Never here:** any other code, because everything added to this crate is also optimised in debug builds.
 
 #![forbid(unsafe_code)]
 

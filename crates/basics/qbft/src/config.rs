@@ -3,8 +3,8 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// The minimum interval between timeouts on a slow network, in normal round lengths. `Input::SlowTimer` switches from one timeout per round
-/// to one per interval. With one-second rounds and a three-second round trip, this leaves time for one failed round and one more.
+/// The minimum time between two round timeouts while `Input::SlowTimer` is on, as a multiple of the normal round length. With one-second
+/// rounds, this is 12 seconds. On a network with a three-second round trip, that is enough for one round to fail and another to finish.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
 /// The configuration of one consensus instance.
@@ -18,11 +18,13 @@ pub struct Config {
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
-    /// Whether to stop a leader from getting two turns in a row, with which it could stall the instance forever.
+    /// Whether to stop a leader from getting two turns in a row, with which it could stall consensus forever.
     ///
-    /// A proposal in round r extends that round to the deadline of round 2r. The next round with any time left is then 2r + 1, which may
-    /// have the same leader. If so, this setting ends round r one round length early, so that another leader gets a turn. Nodes need not
-    /// agree on the setting, because f + 1 nodes that leave a round pull the others along.
+    /// A proposal extends its round. That uses up the time of some later rounds, so their leaders are skipped, and the same leader may be
+    /// next again. If so, this setting shortens the extension by one round length, which gives another leader a turn. Round 1 is never
+    /// shortened.
+    ///
+    /// Nodes need not agree on the setting, because a node also leaves a round once f + 1 others have left it.
     pub shortens_repeated_turns: bool,
 }
 
@@ -45,7 +47,7 @@ impl LeaderOrder {
     }
 }
 
-/// The role of this node in an instance.
+/// Whether this node votes in a QBFT consensus instance, or only learns the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// A full participant, which proposes, votes, changes rounds and decides.
@@ -77,11 +79,11 @@ impl Config {
 
     /// Returns when `round` times out under the timer for slow networks.
     ///
-    /// That timer groups rounds into periods, and gives every round the normal deadline of the last round in its period. So a period's
-    /// first round gets the time of the whole period. If it times out, the node moves straight to the next period.
+    /// That timer ends rounds in groups. Every round in a group gets the normal deadline of the group's last round, so the first can use
+    /// the time of the whole group.
     ///
-    /// The number of rounds in a period is `LEAST_SLOW_ROUNDS` rounded up to a multiple of the peer count, plus one. The extra round makes
-    /// each period start with the next leader.
+    /// The group size is `LEAST_SLOW_ROUNDS`, rounded up to whole rotations of the leaders. One more round is then added, so that each
+    /// group starts with the next leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -12,14 +12,15 @@ pub enum Input {
     /// Sets a value for this node to PREPARE in round 1 without waiting for a leader's proposal. This saves a message delay if the nodes
     /// have the same value. It is safe, because QBFT already tolerates a leader that proposes a different value to each node.
     ///
-    /// The PREPARE is sent as soon as a [verdict](Input::Verdict) accepts the value. The instance does not request that verdict with
-    /// `Output::Check`, so the caller must pass it anyway. This input has no effect after round 1, or once this node has sent its round 1
-    /// PREPARE.
+    /// The PREPARE is sent once the caller reports the value as valid with [`Input::Verdict`]. The caller must do so unprompted, because
+    /// this input triggers no `Output::Check`. This input has no effect after round 1, or once this node has sent its round 1 PREPARE.
     PrepareOwn(Hash),
-    /// A peer requests to skip ahead to a later round. If the peer is this node, the instance sends the request to the others with
-    /// [`Output::Skip`](crate::Output::Skip). A skip request is not binding until a quorum has made it.
+    /// The node `from` asks to move to a later round before the current one times out. This is an extension to QBFT.
+    ///
+    /// If `from` is this node, the instance emits [`Output::Skip`](crate::Output::Skip) to tell the peers. A node that has asked keeps
+    /// voting in its current round. The skip happens only once a quorum has asked.
     Skip {
-        /// The node that requests the skip: this node, or a peer authenticated by its connection.
+        /// The node that wants to skip ahead to `round`: this node, or a peer authenticated by its connection.
         from: PeerIndex,
         /// The round to skip to.
         round: Round,
@@ -30,16 +31,17 @@ pub enum Input {
     /// Reports whether a value is valid, either in response to [`Output::Check`](crate::Output::Check) or unprompted. The latest verdict on
     /// a value wins.
     ///
-    /// Reject only values that no honest node should sign. If one honest peer has prepared a value that f + 1 others always reject, no
-    /// decision is possible.
+    /// Reject only values that no honest node should sign. Once an honest peer has seen a quorum of PREPAREs for a value, later leaders may
+    /// have to propose that value again. If f + 1 nodes keep rejecting it, consensus is stuck (f is the number of faulty nodes tolerated).
     Verdict {
         /// The hash of the value that was checked.
         value: Hash,
         /// Whether this node would sign the value.
         accept: bool,
     },
-    /// Rejects a value, and cancels the extra time that a round gets when its leader proposes that value. The round then ends at its normal
-    /// deadline, as if nothing had been proposed. A later [`Input::Verdict`] overrides the rejection.
+    /// Marks a value as invalid, and stops it from delaying consensus. A leader's proposal normally doubles its round's timeout, even if
+    /// the proposed value is invalid. A proposal of this value does not, so the round ends at its normal deadline. A later
+    /// [`Input::Verdict`] on the same value replaces this input.
     Dismiss(Hash),
     /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
     /// too, but has no proof to send to others.
@@ -48,8 +50,8 @@ pub enum Input {
     Connected(PeerIndex),
     /// Turns the slow timer on or off, for networks that are too slow for the normal round length.
     ///
-    /// The slow timer skips most timeouts. It fires only at the normal deadline of every kth round, for a fixed k, and then ends all rounds
-    /// up to that one. Nodes with the normal timer leave that round at the same moment, so all nodes enter the next round together.
+    /// The slow timer lets one round run for as long as several normal ones. The node then skips the rounds whose time it has used, so it
+    /// enters the next round together with the nodes on the normal timer.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

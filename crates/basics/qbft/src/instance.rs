@@ -48,16 +48,19 @@ pub struct Instance {
     /// The value set by `Input::PrepareOwn`. This extension to QBFT lets the node PREPARE its own value in round 1, without a leader's
     /// proposal. If `None`, the node waits for the leader as usual.
     own_vote: Option<Hash>,
-    /// The highest round that each peer has requested with a SKIP or a ROUND_CHANGE, indexed by peer.
+    /// The highest round that each peer has asked to move to, indexed by peer. A peer asks with a ROUND_CHANGE, or with a SKIP, which is
+    /// this crate's non-binding request to end a round early.
     wishes: Vec<Round>,
     /// The current round (`r` in the IBFT paper). It never decreases.
     round: Round,
-    /// Whether the current round's timer is doubled because a justified proposal has arrived.
+    /// Whether the current round's timeout is doubled. This happens when the leader's justified proposal arrives during the round, to leave
+    /// time for voting on it.
     doubled: bool,
     has_slow_timer: bool,
     /// The latest PREPARE quorum that this node saw for its then-current round (`pr` and `pv` in the IBFT paper).
     prepared: Option<Prepared>,
-    /// The justified proposal with the highest round so far. It proves that a quorum has left the earlier rounds.
+    /// The justified proposal (PRE_PREPARE) with the highest round so far. After round 1, a proposal is justified by a quorum of
+    /// ROUND_CHANGEs, which proves that a quorum has left the earlier rounds.
     proposal: Option<Proposal>,
     /// The validation status of each proposed value.
     verdicts: BTreeMap<Hash, Verdict>,
@@ -82,8 +85,8 @@ struct Prepared {
 struct Proposal {
     round: Round,
     value: Hash,
-    /// Whether this node has handled the proposal. Handling it means entering its round (or doubling the timer, if already in that round)
-    /// and asking the caller to validate the value.
+    /// Whether this node has handled the proposal, by asking the caller to validate its value. Handling a proposal for the current round
+    /// also extends that round, to leave time for voting. Handling one for a later round moves this node to that round.
     considered: bool,
 }
 
@@ -92,8 +95,11 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The caller rejected the value with `Input::Dismiss`, so that it cannot delay consensus. A leader's proposal normally extends its
-    /// round, even if the value is `Rejected`. With a dismissed value, the round ends at its normal deadline.
+    /// The caller rejected the value with `Input::Dismiss`, so that it cannot delay consensus. A round in which this value is proposed ends
+    /// at its normal deadline.
+    ///
+    /// Any other proposal normally extends its round, even if the value is `Rejected`, because this node may just be behind and accept the
+    /// value later.
     Dismissed,
 }
 
@@ -197,7 +203,8 @@ impl Instance {
         self.proposal().is_some_and(|value| self.verdicts.get(&value) == Some(&Verdict::Dismissed))
     }
 
-    /// Starts round 1 (START, algorithm 1:11). The round's leader then proposes through the `upon_leading` rule.
+    /// Starts round 1, unless the instance has already started. The round's leader then proposes in `upon_leading`. This is the START
+    /// procedure of the IBFT paper (algorithm 1, line 11).
     fn start(&mut self, out: &mut Vec<Output>) {
         if !self.started {
             self.started = true;
@@ -215,7 +222,8 @@ impl Instance {
         self.verdicts.insert(value, verdict);
     }
 
-    /// Handles a received message, and stores it if it is justified and a rule may still need it.
+    /// Handles a received message. Stores it if it can still affect consensus and passes validation, which includes checking the messages
+    /// attached as its QBFT justification.
     fn receive(&mut self, message: Message, out: &mut Vec<Output>) {
         let source = message.source;
         if !self.config.has(source) {

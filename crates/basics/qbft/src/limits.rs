@@ -1,7 +1,8 @@
-//! Size limits of consensus messages, checked before any other work.
+//! Size limits of QBFT consensus messages, checked before any other work. A message carries values (the data to agree on, such as a block)
+//! and justifications (earlier signed messages that support it).
 //!
 //! The receiver calls [`size`] before it decodes, then [`counts`] before it verifies signatures or hashes values, and [`signed`] for each
-//! signed message. Justifications are counted before values, and that order is part of the protocol.
+//! signed message. The protocol requires checking the number of justifications first. The limit on values is derived from that number.
 
 use std::fmt;
 
@@ -17,7 +18,10 @@ pub const fn max_justifications(peers: usize) -> usize {
     2 * peers
 }
 
-/// Returns the maximum number of values in a message: two for the message itself, and two for each entry of its justification.
+/// Returns how many values (the data to agree on, such as blocks) may be attached to a message with this many justifications. A
+/// justification is an earlier signed message, included as evidence.
+///
+/// The message and each justification can refer to two values by hash: a proposed one, and one prepared in an earlier round.
 pub const fn max_values(justifications: usize) -> usize {
     2 * (justifications + 1)
 }
@@ -67,7 +71,8 @@ pub enum Excess {
         /// The maximum frame size in bytes.
         limit: usize,
     },
-    /// The signed message, or a message in its justification, is too long.
+    /// The signed part of the message exceeds `MAX_SIGNED_BYTES`, or an earlier message attached to it as evidence (a QBFT justification)
+    /// does.
     Signed {
         /// The signed message's size in bytes.
         have: usize,
@@ -78,10 +83,10 @@ pub enum Excess {
     Justifications {
         /// The number of entries in the message's justification.
         have: usize,
-        /// The maximum allowed.
+        /// The maximum number of entries that a consensus message's justification may have.
         limit: usize,
     },
-    /// The message carries too many values.
+    /// The message carries more consensus values than `max_values` allows. A value is the data to agree on, such as a block.
     Values {
         /// The number of values in the message.
         have: usize,

@@ -58,7 +58,8 @@ impl fmt::Display for Round {
     }
 }
 
-/// The hash of a value; the instance never sees the value itself.
+/// The hash of a value that the nodes are trying to agree on, such as a block. The QBFT state machine handles only these hashes, never the
+/// values themselves.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Hash(pub [u8; 32]);
 

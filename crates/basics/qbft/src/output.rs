@@ -11,9 +11,10 @@ pub enum Output {
     Send(PeerIndex, Draft),
     /// Notify every peer that this node wants to skip ahead to the given round. The message is unsigned, and is not fed back to this node.
     Skip(Round),
-    /// Check whether this node would sign the value. Emitted once per value. The node does not prepare the value until it gets the result.
+    /// Validate the proposed value, and respond with `Input::Verdict` or `Input::Dismiss`. This node sends a PREPARE for the value only
+    /// once the caller has accepted it. Emitted once per value.
     Check {
-        /// The value proposed.
+        /// The hash of the value that a leader proposed, which the caller must validate.
         value: Hash,
         /// The round in which the value was first proposed.
         round: Round,
@@ -24,7 +25,8 @@ pub enum Output {
         value: Hash,
         /// The round whose COMMITs decided the value.
         round: Round,
-        /// The leader of the deciding round. It proposed the value, unless nodes [prepared their own](crate::Input::PrepareOwn) in round 1.
+        /// The leader of the deciding round. It normally proposed the value. The exception is round 1, where nodes may [vote for their own
+        /// values](crate::Input::PrepareOwn) without waiting for a proposal.
         leader: PeerIndex,
     },
     /// A peer broke a rule. Its message was dropped.
@@ -52,7 +54,7 @@ pub enum Output {
 /// Why a node entered a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// The instance started.
+    /// The node entered round 1 because this consensus instance started.
     Start,
     /// The previous round timed out.
     Timeout,
@@ -60,7 +62,8 @@ pub enum Cause {
     Proposal,
     /// f + 1 peers sent a ROUND_CHANGE for this round or a later one.
     RoundChanges,
-    /// A quorum asked to move to this round or a later one without waiting for the timer.
+    /// The node entered the round early, because a quorum asked to skip ahead to it or to a later round. Such skip requests are an
+    /// extension to QBFT that avoids waiting for the round timer.
     Skips,
 }
 
@@ -69,11 +72,11 @@ pub enum Cause {
 pub enum Missing {
     /// The leader's proposal had not arrived.
     Proposal,
-    /// The result of this node's own validity check of the proposal.
+    /// The round timed out before this node had accepted the leader's proposal. The node was still validating it, or had rejected it.
     Verdict,
     /// A quorum of PREPAREs.
     Prepares,
-    /// A quorum of COMMITs.
+    /// The node was still waiting for a quorum of COMMITs.
     Commits,
 }
 

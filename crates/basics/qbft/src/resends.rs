@@ -6,7 +6,8 @@ use crate::{PeerIndex, Round};
 /// round, but a peer that invents rounds must not be able to trigger unlimited large messages.
 pub(crate) const MAX_RESENDS: u32 = 16;
 
-/// Tracks how often each peer was sent the proof of the decision: once per higher round, and at most [`MAX_RESENDS`] times.
+/// Limits how often the proof of the decision is resent to peers that are still changing rounds. A peer gets it again only if it asks for a
+/// higher round than last time, and at most [`MAX_RESENDS`] times in total.
 #[derive(Clone, Debug)]
 pub(crate) struct Resends {
     resent: Vec<Resent>,

@@ -1,18 +1,21 @@
-//! Computes round deadlines as absolute times. The timer is *eager double linear*: it starts when the duty is due, a proposal doubles the
-//! round's timeout, and timeouts grow linearly with the round number.
+//! Computes QBFT round deadlines as absolute times, with the *eager double linear* timer:
+//!
+//! - Eager: the timer starts when the duty is due, even if this node is not ready.
+//! - Linear: round r normally ends r round lengths after that start.
+//! - Double: if its leader's proposal arrives, round r ends 2r round lengths after that start instead.
 
 use crate::{Round, Time};
 
-/// Computes round deadlines. All nodes in a cluster, including Charon nodes, must use the same timer.
+/// Computes round deadlines. All nodes in a cluster must use the same timer, including those that run Obol's Charon client.
 ///
 /// The timer starts at `anchor`, when the duty is due, and not when this node is ready. So all nodes change rounds and leaders together.
 /// Round r ends at `anchor` + r × `round_ms`. Deadlines are absolute, so a late node passes several rounds at once.
 ///
-/// A justified proposal *doubles* the timeout of round r, which then ends at `anchor` + 2r × `round_ms`. By then, the deadlines of all
-/// rounds up to 2r have passed. So the next round with any time left is 2r + 1.
+/// A justified proposal *doubles* its round's timeout, to leave time for voting. For example, round 3 then ends when round 6 would have
+/// ended. If it fails, rounds 4 to 6 have already expired, and round 7 is next.
 ///
-/// With n nodes, rounds r and 2r + 1 have the same leader if r + 1 is a multiple of n. A Byzantine leader could use this to get two turns
-/// in a row. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
+/// With four nodes, rounds 3 and 7 have the same leader, so a Byzantine leader could get two turns in a row.
+/// [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: the start time of its slot, plus the duty's offset within the slot. Round deadlines are counted from this
@@ -24,23 +27,27 @@ pub struct Timer {
     pub extra: Extra,
 }
 
-/// Extra time added to rounds. Block proposals get 500 ms, since blocks are slow to fetch and send.
+/// Extra time that postpones the deadline of either the first consensus round or every round. Block proposals get 500 ms, since blocks are
+/// slow to fetch and send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extra {
-    /// No extra time. Used for every duty except block proposals.
+    /// Round deadlines are not postponed. Used for every duty except block proposals.
     None,
     /// Adds this many milliseconds to round 1 only, as Charon does before v1.11.0-rc2.
     FirstRound(u32),
-    /// Moves every round's deadline later by this many milliseconds. The time does not accumulate across rounds. Charon does this for block
-    /// proposals from v1.11.0-rc2 on.
+    /// Shifts all round deadlines later by this many milliseconds. The shift does not accumulate from round to round. Charon does this for
+    /// block proposals from v1.11.0-rc2 on.
     EveryRound(u32),
 }
 
 impl Timer {
-    /// The length of a round in Charon's protocol.
+    /// The length of a consensus round in Charon, Obol's distributed validator client, in milliseconds.
     pub const CHARON_ROUND_MS: u32 = 1_000;
 
-    /// Returns when `round` ends. Pass `doubled` once a justified PRE_PREPARE has arrived in that round.
+    /// Returns when `round` ends. All deadlines are measured from the time at which the duty is due.
+    ///
+    /// Set `doubled` once the leader's justified proposal (PRE_PREPARE) has arrived in that round. The deadline is then twice as far from
+    /// the due time, which leaves time for voting.
     pub fn deadline(&self, round: Round, doubled: bool) -> Time {
         let length_ms = self.length_ms(round);
         let first = self.anchor.plus_ms(length_ms);

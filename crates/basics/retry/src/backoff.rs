@@ -47,7 +47,8 @@ impl Backoff {
         Backoff::new(Duration::from_millis(shortest), Duration::from_millis(longest))
     }
 
-    /// Like [`Backoff::delay`], but shortens the delay for a request whose deadline is only `left` away.
+    /// Like [`Backoff::delay`], but caps the delay at a third of `left`, the time until the request's deadline. The result is never below
+    /// the backoff's shortest delay.
     pub fn after(self, earlier_failures: u32, left: Duration) -> Duration {
         self.fit(self.delay(earlier_failures), left)
     }

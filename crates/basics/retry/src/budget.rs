@@ -2,41 +2,41 @@
 
 use std::time::Duration;
 
-/// The cost of one retry or hedge, in tokens. Each new request earns one token.
+/// How many tokens a retry or hedge (a duplicate of a pending request) takes from the endpoint's retry budget, a token bucket. Each new
+/// request earns one token, so ten requests pay for one retry.
 const COST: u64 = 10;
 
 /// The extra tokens that the retry budget earns when a retry or hedged request succeeds. Behind a load balancer with a dead replica, a
 /// request may fail twice before a retry succeeds. Without this bonus, such requests would exhaust the budget.
 const FOR_SUCCESS: u64 = 3 * COST;
 
-/// The interval at which the retry budget, a token bucket, regains one token even if the endpoint is idle. Each new request also earns a
-/// token, but with one validator that alone would take days to refill the bucket.
+/// The retry budget, a token bucket, regains one token per this interval. Each new request also earns a token. But a node with one
+/// validator sends so few requests that they alone would take days to refill the bucket.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// The retry budget's limit for a request's second and later retries or hedges.
+/// Limits repeated retries. A request's second or later retry or hedge is denied if it would take the endpoint's token debt above this
+/// value. That caps the load from a permanent failure, such as a key that a signer does not have.
 ///
-/// Each retry or hedge adds `COST` tokens to the endpoint's debt, which shrinks with time and new requests. The attempt is denied if it
-/// would take the debt above this limit. This caps the cost of a permanent failure, such as a key that a signer does not have. First
-/// retries use `FOR_FIRST` instead.
+/// Each retry or hedged request adds `COST` tokens to the debt. Time and new requests pay the debt off. First retries have a higher limit,
+/// `FOR_FIRST`.
 const FOR_ANY: u64 = 20 * COST;
 
-/// The retry budget's limit for a request's first retry or hedge. The attempt is denied if it would take the endpoint's token debt above
-/// this limit.
+/// Limits first retries. Each retry or hedged request adds tokens to the endpoint's debt, which time and new requests pay off. A request's
+/// first retry or hedge is denied if it would take the debt above this value.
 ///
-/// This is higher than the limit for later attempts (`FOR_ANY`), so that some budget is reserved for first retries. One retry is enough for
-/// most transient faults.
+/// Later retries stop at a lower debt (`FOR_ANY`). That keeps some budget for first retries, which are enough for most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
-/// The token limit for retries and hedges of block requests. Their tokens are counted separately, so that a lost block does not drain the
-/// attestations' retry budget.
+/// The retry budget for block requests, in tokens. Each retry or hedge (a duplicate of a pending request) costs `COST` tokens. This budget
+/// is separate, so that a failing block request cannot use up the attestations' retries.
 const FOR_BLOCKS: u64 = 40 * COST;
 
 /// A request's priority for retries. Block requests are retried more aggressively, from a separate budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// A block, or its payload.
+    /// A request for a block or its payload. It is retried more aggressively, from a separate retry budget.
     Block,
-    /// Any duty other than a block or its payload.
+    /// A request for anything other than a block or its payload. It uses the endpoint's normal retry budget.
     Usual,
 }
 
@@ -53,7 +53,10 @@ impl Budget {
         self.earn(1);
     }
 
-    /// Charges the budget for one retry or hedge. Returns false if the budget does not allow it.
+    /// Charges one retry or hedged request to the retry budget. Returns false if the budget is exhausted.
+    ///
+    /// Block requests have a separate budget, selected by `priority`. For all other requests, part of the budget is reserved for a
+    /// request's first retry or hedge, which `is_first` marks.
     pub(crate) fn spend(&mut self, priority: Priority, is_first: bool, now: Duration) -> bool {
         let trickled = now.div_duration_f64(TRICKLE) as u64;
         self.earn(trickled.saturating_sub(self.trickled));
@@ -72,8 +75,8 @@ impl Budget {
         true
     }
 
-    /// Returns the tokens spent on `retries` to the budget, plus `FOR_SUCCESS` extra tokens, after the request has finally succeeded. So
-    /// once an endpoint recovers, all waiting requests can soon be retried.
+    /// Gives back the retry budget that a request spent on its `retries`, plus a bonus (`FOR_SUCCESS`), after it has finally succeeded. So
+    /// once an endpoint recovers, all waiting requests can soon be retried. Does nothing if `retries` is zero.
     pub(crate) fn refund(&mut self, priority: Priority, retries: u32) {
         if retries == 0 {
             return;

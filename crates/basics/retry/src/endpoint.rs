@@ -7,18 +7,21 @@ use crate::backoff::{Backoff, with_retry_after};
 use crate::budget::{Budget, Priority};
 use crate::queue::Queue;
 
-/// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
+/// How long to wait before checking again whether a request may be retried or hedged (duplicated while pending). The exact time cannot be
+/// computed in advance, because it depends on the outcome of other requests to the same endpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hedged copies (duplicates) of a pending `Priority::Block` request are sent on a timer. Other requests are not hedged until they
-/// appear to be lost.
+/// How many hedged copies (duplicates) of a pending `Priority::Block` request are sent on a timer. All other hedges wait for a sign that
+/// the request was lost, such as a later request getting its response first.
 ///
-/// If the request asks a signer to sign a block, the last timed copy goes out when the slot's attestations are due.
+/// For a request that asks a signer to sign a block, the last timed copy goes out at about the slot's attestation deadline.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many hedged copies (duplicates) of a pending request are sent with exponential backoff, in case the endpoint is just slow. Later
-/// copies skip this backoff, and obey only the endpoint's other hedging limits. By then, a slow response would be too late to be worth
-/// waiting for.
+/// How many hedged copies (duplicates) of a pending request are sent with exponential backoff. The backoff avoids overloading an endpoint
+/// that is slow but will still respond in time.
+///
+/// Once this many copies have gone unanswered, a slow response would be too late anyway. So further copies skip the backoff, but still obey
+/// the other limits, such as the retry budget.
 const SPARSE_HEDGES: u32 = 3;
 
 /// How long an endpoint counts as slow after a slow response. This spans two epochs, because a signer with a single validator gets only one
@@ -47,23 +50,25 @@ pub struct RequestId(u64);
 /// Identifies a copy of a request: the main attempt or its hedge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Try {
-    /// Any attempt that is not a hedge: the original request, or a retry after a failure.
+    /// The original request, or a retry after a failure. A duplicate sent while this attempt is still pending is a `Hedge` instead.
     Main,
-    /// The hedged copy, sent while the main attempt is still pending.
+    /// A duplicate of the request, sent while the main attempt is still waiting for a response.
     Hedge,
 }
 
 /// The decision on whether to send a retry or a hedge. A hedge is a copy of a request that is still pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Send the retry or hedge now. The budget has already been charged.
+    /// Send the retry or hedge (a duplicate of the pending request) now. Its cost has already been taken from the endpoint's retry budget.
     Send,
-    /// Send a new hedged copy of the request now, as for `Send`. Also cancel its earlier hedged copies, which count as failed, but not the
-    /// main attempt. Returned when the latest copy appears lost, because a later request got its response first.
+    /// Send a new duplicate (hedge) of the request now, because the latest one appears lost: a later request got its response first.
+    ///
+    /// Cancel the earlier duplicates, which count as failed, but keep the main attempt open. The retry budget has already been charged.
     Replace,
     /// Send nothing yet, and check again at this time.
     WaitUntil(Duration),
-    /// Do not send the retry or hedge at all.
+    /// Do not send the retry or hedged copy, now or later. Either it would come after the request's deadline, or the endpoint has confirmed
+    /// that it already has the original request, so a copy cannot help.
     Never,
 }
 
@@ -84,7 +89,8 @@ struct Request {
     until: Duration,
     main: Sent,
     hedge: Option<Sent>,
-    /// True if the endpoint rejected a hedged copy of this request as a duplicate, which shows that it received the original.
+    /// True if the endpoint is known to have received this request, because it rejected a second copy (a hedge) as a duplicate. Further
+    /// copies cannot help then.
     is_known_to_endpoint: bool,
     /// True if no other request of the same kind was open when this one started.
     was_alone: bool,
@@ -96,9 +102,11 @@ struct Request {
 }
 
 impl Request {
-    /// Returns when to send the next hedged copy to an endpoint that may just be slow. The request's age triples from one copy to the next:
-    /// for example, copies go out 1, 3, 9 and 27 seconds after the original. A slow endpoint processes every copy, so frequent copies would
-    /// delay later requests.
+    /// Returns when to send the next duplicate (hedge) of this pending request, using exponential backoff. The request's age triples from
+    /// one duplicate to the next: for example, they go out 1, 3, 9 and 27 seconds after the original.
+    ///
+    /// The endpoint may have queued the request rather than lost it. It would then process every duplicate, so frequent ones would delay
+    /// later requests.
     fn sparse_hedge_time(&self, latest: Sent) -> Duration {
         latest.at + 2 * latest.at.saturating_sub(self.main.at)
     }
@@ -141,11 +149,12 @@ impl EndpointState {
         id
     }
 
-    /// Decides whether to send a hedged copy of a pending request now.
+    /// Decides whether to send a duplicate (hedge) of the pending request `id` now.
     ///
-    /// While the endpoint is still responding to earlier requests, this one is just queued, and a copy would lengthen the queue. The
-    /// request or its latest copy counts as lost if a later request got a response first, or if all responses have stopped. A block request
-    /// cannot wait for such evidence, so its first copies are sent on a timer.
+    /// A duplicate is normally sent only if the latest attempt seems lost: a later request got its response first, or the endpoint has
+    /// stopped responding. Otherwise the request is probably just queued, and a duplicate would lengthen the queue.
+    ///
+    /// Block requests are too urgent to wait for those signs, so their first duplicates are sent on a timer.
     pub fn next_hedge(&mut self, id: RequestId, now: Duration) -> Next {
         let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
@@ -187,11 +196,11 @@ impl EndpointState {
         next
     }
 
-    /// Returns when to send the next duplicate (hedged copy) of a pending block request. `None` for other requests, and after
-    /// `TIMED_HEDGES` copies.
+    /// Returns when to send the next duplicate of a block request that is still waiting for a response. `None` for other requests, and once
+    /// `TIMED_HEDGES` duplicates have been sent.
     ///
-    /// The interval between copies is fixed, unless a recent response took longer than that interval. In that case the interval grows,
-    /// because each copy would add to the endpoint's backlog and delay the attestations.
+    /// Duplicates normally go out at a fixed interval. If a recent response took longer than that interval, they go out further and further
+    /// apart. Frequent duplicates would add to a slow endpoint's backlog and delay attestations.
     fn block_timer(&self, request: &Request, now: Duration) -> Option<Duration> {
         let RetryPolicy { priority, hedge_after, .. } = request.policy;
         if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
@@ -256,8 +265,8 @@ impl EndpointState {
         queue.next_try_at.get_or_insert(now);
     }
 
-    /// Records a transient failure of the request's hedged copy (its duplicate). The endpoint is no longer working on that copy, so another
-    /// one may be sent after a backoff.
+    /// Records that the duplicate (hedge) of a pending request failed with a transient error. The signer or beacon node is no longer
+    /// working on that duplicate, so another may be sent after a backoff.
     pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();

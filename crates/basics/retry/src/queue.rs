@@ -1,5 +1,7 @@
-//! Infers the state of an endpoint's queue from its response times. Each kind of request is tracked separately, because a signer's
-//! database, for example, delays only slashable messages.
+//! Uses a server's response times to estimate whether pending requests are still queued there or have been lost.
+//!
+//! Each kind of request is tracked separately, because a server can be slow for just one kind. For example, a remote signer's slashing
+//! protection database delays only slashable messages.
 
 use std::time::Duration;
 
@@ -10,32 +12,46 @@ use std::time::Duration;
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 
-/// Sets the initial interval between hedged requests to an unresponsive endpoint: its response time multiplied by this factor. The factor
-/// is large, so that hedging adds little load to a stalled endpoint.
+/// When an endpoint stops responding, it is probed with duplicates of pending requests. The interval between probes starts at the
+/// endpoint's last measured response time multiplied by this factor, and then backs off.
+///
+/// The factor is large, so that probes add little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// The number of hedges that are sent without backing off, once an endpoint has repeatedly lost requests. Normally each hedge doubles the
-/// interval to the next. But at such an endpoint, silence more likely means another lost request than a stall.
+/// How many duplicates of pending requests (hedges) are sent at a constant interval, once an endpoint has repeatedly lost requests.
+/// Normally each duplicate doubles the wait before the next. But at such an endpoint, silence more likely means another lost request than a
+/// stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
-/// How long to remember that the endpoint lost a request, meaning that only a hedged copy got a response. This spans two epochs, because a
-/// signer with a single validator gets only one request per epoch.
+/// How long to remember that the endpoint lost a request. A request counts as lost if a duplicate of it got a response while the original
+/// was still pending.
+///
+/// This spans two epochs, because the endpoint may be a remote signer with a single validator, which gets only one request per epoch.
 const LOSS_MEMORY: Duration = Duration::from_secs(800);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
-    /// The longest wait between responses since the queue was last empty.
+    /// An estimate of the endpoint's response time, used to decide how soon to resend a pending request.
+    ///
+    /// While requests overlap, this is the longest wait for the next response. When a request runs alone, this is reset to that request's
+    /// latency.
     pub(crate) longest_gap: Duration,
     /// The earliest time for the next hedge (a duplicate of a pending request). Applies while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// The current interval between probes, which are duplicates (hedges) of pending requests to an unresponsive endpoint. Each probe
-    /// normally doubles it, and each response resets it. `None` until the first response or probe, which means `MAX_PROBE_INTERVAL`.
+    /// The current interval between probes: duplicates of pending requests, sent to an endpoint that has stopped responding.
+    ///
+    /// Each probe doubles the interval, unless the endpoint has recently lost several requests. Each response resets it to a multiple of
+    /// the endpoint's response time. While it is still `None`, `MAX_PROBE_INTERVAL` is used.
     probe_interval: Option<Duration>,
-    /// How many more hedged (duplicate) requests may be sent without doubling `probe_interval`. Set to `STEADY_INTERVALS_AFTER_LOSS` when
-    /// the endpoint loses a request soon after losing another.
+    /// How many more times a pending request may be resent without exponential backoff.
+    ///
+    /// Set to `STEADY_INTERVALS_AFTER_LOSS` when the endpoint loses two requests within `LOSS_MEMORY`. Its silence then more likely means
+    /// another lost request than a stall, so backing off would not help.
     steady_intervals: u32,
-    /// When a request was last lost: a hedged copy got the response while the original was still pending.
+    /// When the endpoint was last found to have lost a request, measured from an arbitrary fixed start.
+    ///
+    /// A slow request may be sent a second time. If the second copy gets a response first, the original counts as lost.
     lost_at: Option<Duration>,
     /// The earliest time for the next retry. While requests of this kind are failing, they are retried one at a time.
     pub(crate) next_try_at: Option<Duration>,

@@ -13,7 +13,7 @@ use crate::{Definition, Error, FormatVersion, GroupKey, Network, ShareKey, Valid
 /// The gas limit for builder registrations if the definition does not specify one.
 const UNNAMED_GAS_LIMIT: u64 = 30_000_000;
 
-/// The messages that a new validator signs.
+/// The unsigned deposits and builder registration that a new validator has to sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActivationMessages {
     /// The deposits, by ascending amount.
@@ -65,14 +65,14 @@ impl Definition {
         deposit::amounts(&self.deposit_amounts, self.compounding)
     }
 
-    /// Returns the deposits that activate a validator, in Gwei and in the order in which they must be made. Each is one of
+    /// Returns the deposit amounts that activate a validator, in Gwei and in the order in which they must be paid. Each is one of
     /// [`Definition::deposits_to_sign`].
     ///
-    /// If a single deposit is enough, returns the smallest such deposit. Otherwise returns the definition's partial deposits with the
-    /// largest last. If even that order may not activate the validator, the largest deposit is repeated.
+    /// If one deposit is enough, returns the smallest such amount. Otherwise returns the definition's partial amounts in ascending order,
+    /// as many as are needed. If all of them together may still not activate the validator, the largest is listed once more at the end.
     ///
-    /// The order matters because the effective balance rises only once the balance exceeds it by more than 1.25 ETH. So 1 ETH and then 31
-    /// activate a validator, but 31 and then 1 do not.
+    /// The order matters because the effective balance rises only once the balance exceeds it by more than 1.25 ETH. Depositing 1 ETH and
+    /// then 31 ETH activates a validator, but 31 ETH and then 1 ETH leaves its effective balance at 31 ETH.
     ///
     /// # Errors
     /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].

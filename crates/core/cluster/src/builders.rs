@@ -34,8 +34,8 @@ pub const TRUSTED_GWEI_MAX: u64 = 10_000_000_000_000;
 pub struct Builder {
     /// Where the beacon node sends the request: to the builder, or to a sidecar such as MEV-Boost.
     pub url: String,
-    /// The data that the proposer signs in its bid request: the builder's host name, unless the builder requires something else. A sidecar
-    /// uses it to choose the relay.
+    /// Identifies the builder in the bid requests that a proposer signs. It is the builder's host name, unless the builder requires
+    /// something else. If `url` points to a sidecar such as MEV-Boost, the sidecar uses this data to decide where to forward the request.
     #[serde(with = "const_hex::serde")]
     pub data: Vec<u8>,
     /// The keys with which the builder signs its bids. If empty, the beacon node accepts a bid signed by any key.
@@ -45,24 +45,28 @@ pub struct Builder {
     pub trusted_gwei: u64,
 }
 
-/// The builders that a cluster's operators have agreed on. If they have agreed on several lists, the greatest according to `Ord` takes
-/// effect, which is the one suggested last.
+/// The block builders that a cluster's operators have agreed to request bids from.
+///
+/// Operators change the list by agreeing on a new one. The agreed list with the latest `timestamp` takes effect, so `Ord` compares that
+/// field first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BuilderList {
-    /// When the list was suggested, in Unix seconds. It is 0 until the operators have agreed on a list.
+    /// When an operator suggested this list to the others, in Unix seconds. 0 marks the placeholder that is used until the operators have
+    /// agreed on their first list.
     pub timestamp: u64,
-    /// The listed builders. An agreed list may be empty.
+    /// The builders to request bids from. May be empty even after the operators have agreed on a list.
     pub builders: Vec<Builder>,
 }
 
 /// Why a builder list is invalid. These errors are mistakes by the list's author.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBuilder {
-    /// The list is too long.
+    /// The builder list has more than `BUILDERS_MAX` entries.
     #[error("a cluster can list at most {BUILDERS_MAX} builders")]
     TooMany,
-    /// Two entries have the same `data` field, which identifies a builder in the bid requests that proposers sign.
+    /// The named builder is listed twice. Two entries count as the same builder if they have the same `Builder::data`, which is usually the
+    /// host name.
     #[error("the builder {0} is listed twice")]
     Repeated(String),
     /// The builder's address is not a plain HTTP or HTTPS URL.
@@ -71,16 +75,18 @@ pub enum InvalidBuilder {
          must not contain a username, password or query"
     )]
     Url,
-    /// The builder's `data`, which the proposer signs in its bid requests, is empty or too long.
+    /// A builder's identifier (`Builder::data`, usually its host name) is empty or longer than `DATA_MAX` bytes.
     #[error("a builder's signing data must be 1 to {DATA_MAX} bytes long")]
     Data,
     /// The builder has too many keys, or a key that is not a valid curve point.
     #[error("a builder can have at most {KEYS_MAX} keys, and each must be a BLS public key")]
     Keys,
-    /// The trusted amount exceeds `TRUSTED_GWEI_MAX`.
+    /// A builder's `trusted_gwei` exceeds `TRUSTED_GWEI_MAX`. That field is the largest payment per block that the cluster accepts on the
+    /// builder's promise alone.
     #[error("a builder can be trusted with at most {} ETH", eth(TRUSTED_GWEI_MAX))]
     TooMuchTrust,
-    /// The builder is trusted but has no keys, so no node could recognise its bids.
+    /// The cluster would trust a builder's promised payments (`trusted_gwei` is above 0), but the builder's entry lists no public key.
+    /// Without one, no node could verify that a bid comes from that builder.
     #[error("to trust a builder, you must also give the key that signs its bids")]
     TrustWithoutKey,
 }
@@ -163,8 +169,11 @@ impl BuilderList {
         by_trust.into_iter().find(|builder| builder.has_signed(bid, spec, slot))
     }
 
-    /// Returns a bid's worth to the cluster, in Gwei: its value plus its promised payment. The promised payment is capped at the
-    /// `trusted_gwei` of the builder that signed the bid.
+    /// Returns a bid's worth to the cluster, in Gwei. This is the sum of two payments:
+    ///
+    /// - The bid's value, which the chain deducts from the builder's stake.
+    /// - The payment that the builder promises to make inside the payload. The chain does not enforce it, so it counts only up to the
+    ///   builder's `trusted_gwei` limit. It does not count at all unless a listed builder signed the bid.
     pub fn worth_gwei(&self, bid: &BuilderBid, spec: &Spec, slot: Slot) -> u64 {
         if bid.promised_gwei == 0 {
             return bid.value_gwei;
@@ -173,10 +182,10 @@ impl BuilderList {
         bid.value_gwei.saturating_add(bid.promised_gwei.min(trusted_gwei))
     }
 
-    /// Merges this list with `own`, the builders in the node's local settings, and returns the builders to request bids from.
+    /// Returns the builders to request bids from: this list merged with `own`, the builders in the node's local settings.
     ///
-    /// Builders are matched by their `data` field, which is usually the host name. A local builder that matches a listed one overrides only
-    /// the URL, for example with the operator's sidecar. The other local builders are appended, up to the limit.
+    /// A local builder with the same identifier (`Builder::data`) as a listed one overrides only the URL, for example to go through the
+    /// operator's MEV-Boost. The other local builders are appended, up to `BUILDERS_MAX` builders in total.
     pub fn with_own(&self, own: &[Builder]) -> Vec<Builder> {
         let mut requested = self.builders.clone();
         for builder in own {

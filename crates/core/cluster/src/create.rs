@@ -24,7 +24,7 @@ pub type Randomness<'a> = &'a mut dyn FnMut(&mut [u8]);
 /// A newly created cluster. The nodes' keys and shares are secret, but the lock with its deposits is public.
 #[derive(Debug)]
 pub struct NewCluster {
-    /// The lock, verified.
+    /// The cluster lock, which holds the cluster's definition and public keys. Its hashes, keys and signatures have been verified.
     pub lock: Lock,
     /// The nodes, in operator order.
     pub nodes: Vec<NewNode>,

@@ -24,11 +24,11 @@ pub(crate) use text::{DefinitionText, read_all};
 pub struct Definition {
     /// The cluster's name; may be empty.
     pub name: String,
-    /// The creator (v1.4 and later).
+    /// The address and signature of whoever created this definition (file format v1.4 and later).
     pub creator: Creator,
     /// The operators. Their order determines the peer and share indices, and never changes.
     pub operators: Vec<OperatorEntry>,
-    /// Identifies the cluster; hashed as written.
+    /// A UUID that identifies the cluster. The definition's hashes cover this exact string, so it must not be reformatted.
     pub uuid: String,
     /// The version of the format.
     pub version: FormatVersion,
@@ -58,7 +58,7 @@ pub struct Definition {
     pub definition_hash: Root,
 }
 
-/// The creator of a definition.
+/// The person who wrote a cluster definition and proposed it to the operators, identified by their wallet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Creator {
     /// The creator's wallet address.

@@ -74,9 +74,10 @@ impl Balance {
         updated(highest_short, actual) >= FULL_DEPOSIT
     }
 
-    /// Returns the smallest whole-ETH deposit that is certain to activate the validator after `deposits`. Amounts are in Gwei.
+    /// Returns the smallest whole-ETH deposit that, on top of `deposits`, is certain to activate the validator. Amounts are in Gwei.
     ///
-    /// The effective balance has hysteresis, so it depends on which deposits are credited in the same epoch. This assumes the worst case.
+    /// Activation depends on the effective balance, which ignores small increases (hysteresis). So the same deposits may be enough if
+    /// credited in one epoch, but not if spread over several. The returned amount is enough either way.
     pub fn missing_after(self, deposits: &[u64]) -> u64 {
         let mut amounts = (1..=32).map(|eth| eth * GWEI_PER_ETH);
         amounts.find(|amount| self.activates_with(&[deposits, &[*amount]].concat())).unwrap_or(FULL_DEPOSIT)

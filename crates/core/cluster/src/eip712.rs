@@ -13,11 +13,12 @@ const DOMAIN: (&str, &str) = ("Obol", "1");
 /// An EIP-712 message about a cluster, which the signer's wallet displays before signing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TypedMessage<'a> {
-    /// The creator proposes this configuration (v1.4 and later).
+    /// The cluster's creator proposes the cluster definition that has this config hash (file format v1.4 and later).
     CreatorConfig(Root),
-    /// An operator accepts this configuration (v1.4 and later).
+    /// An operator accepts the cluster definition that has this `config_hash`. Used from definition format v1.4 on.
     OperatorConfig(Root),
-    /// An operator accepts this configuration (v1.3).
+    /// An operator accepts the cluster definition that has this `config_hash`. Used only by definition format v1.3; later versions use
+    /// `OperatorConfig`.
     LegacyConfig(Root),
     /// An operator confirms that this ENR belongs to their node.
     Enr(&'a str),

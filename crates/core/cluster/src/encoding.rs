@@ -42,7 +42,8 @@ impl ByteEncoding {
         bytes.try_into().map_err(|_| Error::FieldLength { field, expected: N })
     }
 
-    /// Reads a hash.
+    /// Decodes a 32-byte hash from hex or base64, as selected by `self`. An absent or empty string yields zeros. `field` names the field in
+    /// errors.
     pub(crate) fn read_root(self, field: &'static str, text: Option<String>) -> Result<Root, Error> {
         self.read_fixed(field, text).map(Root)
     }
@@ -76,7 +77,7 @@ impl AddressText {
         Ok(AddressText { text, address: Some(address) })
     }
 
-    /// The address, if there is one.
+    /// Returns the parsed address, or `None` if the field was empty or absent in the cluster file.
     pub fn address(&self) -> Option<Address> {
         self.address
     }

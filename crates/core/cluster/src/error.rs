@@ -55,7 +55,8 @@ pub enum Error {
 
     /// A validator's number of shares differs from the number of operators.
     ShareCount { validator: usize, found: usize, nodes: usize },
-    /// A key occurs twice.
+    /// A public key of a validator or of a key share appears twice in the cluster lock. `validator` is the position of the validator where
+    /// it appears the second time.
     DuplicateKey { validator: usize, key: eth::PublicKeyBytes },
     /// A validator's key is not a valid point.
     GroupKey { validator: usize, problem: bls::Error },
@@ -67,7 +68,7 @@ pub enum Error {
     SignatureAggregate { shares: usize },
     /// A builder registration is missing or wrong.
     Registration { validator: usize, problem: RegistrationProblem },
-    /// A deposit is wrong.
+    /// A validator's deposit data in the cluster lock has the wrong public key, the wrong withdrawal address or an invalid signature.
     Deposit { validator: usize, problem: DepositProblem },
     /// The number of node signatures differs from the number of operators.
     NodeSignatureCount { found: usize, nodes: usize },
@@ -82,14 +83,16 @@ pub enum Error {
     NodeKeyRange,
     /// A node's public key is invalid.
     NodePublicKey,
-    /// The random source does not yield a valid key.
+    /// The random number generator is broken. While generating a node key, it twice in a row returned bytes that are not a valid secp256k1
+    /// secret key.
     Randomness,
 
     /// The number of nodes is out of range.
     NodeCount(usize),
     /// The number of validators is out of range.
     NewValidatorCount(usize),
-    /// Expected either one address, or one address per validator.
+    /// The wrong number of fee recipient or withdrawal addresses was given for new validators. Expected either one address for all, or one
+    /// per validator.
     NewAddressCount { what: &'static str, found: usize, validators: usize },
     /// An address is the zero address. Nobody has its key, so funds sent there are lost.
     ZeroAddress { what: &'static str },
@@ -338,7 +341,7 @@ pub enum EnrError {
     Structure,
     /// The identity scheme is not "v4".
     Scheme,
-    /// A value has the wrong length or is invalid.
+    /// The value of one of the ENR's key-value pairs is invalid or has the wrong length. Holds that pair's key.
     Entry(&'static str),
     /// The signature is not by the record's own key.
     Signature,
@@ -365,12 +368,13 @@ impl Explain for EnrError {
     }
 }
 
-/// A hash stored in a cluster file.
+/// Identifies one of the three hashes that cluster definition and cluster lock files store. Errors use it to say which hash does not match
+/// the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredHash {
     /// The hash of the configuration that operators sign.
     Config,
-    /// The hash of the definition.
+    /// The file's `definition_hash` field. It covers the whole cluster definition, including the operators' ENRs and signatures.
     Definition,
     /// The hash of the lock.
     Lock,
@@ -392,7 +396,8 @@ impl fmt::Display for StoredHash {
     }
 }
 
-/// Identifies one of the wallet signatures in a definition.
+/// Identifies a signature in a cluster definition file, by its signer and what it covers. The cluster's creator and operators make these
+/// signatures with their Ethereum wallets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WalletSignature {
     /// The creator's signature of the configuration.
@@ -416,7 +421,7 @@ impl fmt::Display for WalletSignature {
 /// Why a builder registration in a lock is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistrationProblem {
-    /// The file's version requires a registration, but it is missing.
+    /// The cluster lock has no builder registration for the validator, although its format version (v1.7 or later) requires one.
     Missing,
     /// The registration is for another validator.
     OtherValidator,

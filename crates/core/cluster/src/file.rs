@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 use crate::text::from_json;
 use crate::{Definition, Error, Lock};
 
-/// The content of a cluster file.
+/// A parsed file that is either a cluster definition or a cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterFile {
     /// A cluster definition, made before the key ceremony.
@@ -35,7 +35,8 @@ impl ClusterFile {
         }
     }
 
-    /// The definition, or the lock's definition.
+    /// Returns the cluster definition: the operators and settings chosen before key generation. A cluster lock file, which key generation
+    /// produces, embeds its definition.
     pub fn definition(&self) -> &Definition {
         match self {
             ClusterFile::Definition(definition) => definition,

@@ -38,7 +38,7 @@ pub struct Registered {
 pub struct Observation {
     /// The slot of the beacon node's head.
     pub head: Slot,
-    /// The current slot by the local clock when the beacon node reported its head.
+    /// The wall-clock slot on this machine at the moment when `head` was received. Comparing the two shows how old the head was.
     pub present: Slot,
     /// Whether the beacon node's execution client has verified the head.
     pub is_verified: bool,
@@ -67,27 +67,27 @@ impl Observation {
     }
 }
 
-/// What is known about whether an operator's node can run the lock's validators.
+/// What is known about whether an operator's node is ready to perform duties for the validators that are to be funded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
     /// The node is not connected, or has not yet reported which lock it runs.
     Absent,
     /// The node runs a different lock, and may not have the new validators' key shares.
     OtherLock,
-    /// The node runs this lock, and reports that it cannot perform its duties.
+    /// The node runs the cluster lock that lists the validators to be funded, but reports that it cannot perform its duties.
     Unable,
-    /// The node runs this lock, but does not report whether it can perform its duties, because it signs with an external validator client
-    /// or runs other software.
+    /// The node uses the same cluster lock as the one being funded, but does not report whether it can perform its duties. This happens if
+    /// it leaves signing to an external validator client, or runs software other than Phalanx.
     Unreported,
     /// The node runs this lock, and reports that it can perform its duties.
     Able,
 }
 
 impl NodeState {
-    /// Returns true if the node counts towards [`has_enough_nodes`].
+    /// Returns true if [`has_enough_nodes`] should count this node as able to perform the validators' duties.
     ///
-    /// [`NodeState::Unreported`] nodes count too. Any advice to deposit must list those nodes, so that the user can first check with the
-    /// operators who run them.
+    /// That includes [`NodeState::Unreported`] nodes, which run the right cluster lock but do not report whether they can perform duties.
+    /// Any advice to deposit must list those nodes, so that the user can first check with their operators.
     pub fn counts(self) -> bool {
         matches!(self, NodeState::Able | NodeState::Unreported)
     }
@@ -107,7 +107,8 @@ pub struct Advice {
     pub unpaid: Vec<GroupKey>,
     /// The deposit amounts that each unpaid validator needs, in Gwei and in payment order.
     pub amounts: Vec<u64>,
-    /// The lock's verified deposits for the unpaid validators, one per validator and distinct amount.
+    /// The verified deposit data from the cluster lock, for the validators that have no valid deposit yet. There is one entry per validator
+    /// and distinct amount. If a validator needs two deposits of the same amount, the same entry serves for both.
     pub deposits: Vec<DepositData>,
     /// The validators whose deposits are not enough.
     pub top_ups: Vec<TopUp>,
@@ -121,7 +122,7 @@ pub struct Advice {
 }
 
 impl Advice {
-    /// Whether anything has to be paid.
+    /// Whether any validator still needs a first deposit or a top-up before it can be activated.
     pub fn needs_payment(&self) -> bool {
         !self.unpaid.is_empty() || !self.top_ups.is_empty()
     }
@@ -130,11 +131,12 @@ impl Advice {
 /// A validator that needs one more deposit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopUp {
-    /// The validator.
+    /// The public key of the validator that needs another deposit.
     pub key: GroupKey,
     /// The validator's balance plus its queued deposits, in Gwei.
     pub paid: u64,
-    /// The smallest whole-ETH deposit that is certain to activate the validator, in Gwei.
+    /// The amount to deposit on top of `paid`, in Gwei. It is the smallest whole number of ETH that activates the validator even in the
+    /// worst case of effective balance hysteresis.
     pub missing: u64,
     /// True if the validator is on the chain, and false if its first deposit is still queued.
     pub is_registered: bool,
@@ -151,12 +153,15 @@ pub enum Blocker {
     Disagreement,
     /// No beacon node with a fresh head returned the pending deposit queue.
     UnknownQueue,
-    /// Too few nodes run the lock and are able to do their duties.
+    /// Too few nodes are ready to reach consensus and sign for these validators. A node counts only if it uses this cluster lock and has
+    /// not reported that it cannot perform its duties.
     TooFewNodes,
     /// The lock's deposit amounts cannot activate a validator.
     Amounts(Error),
-    /// The lock is missing valid deposit data or a withdrawal address for a validator that awaits its deposit. All checks of the chain and
-    /// the nodes have passed. The enclosed advice says what needs funding, but its `deposits` list is empty.
+    /// A validator needs a deposit, but the cluster lock has no valid deposit data or no withdrawal address for it. No problem with the
+    /// chain or the cluster's nodes stands in the way of depositing.
+    ///
+    /// Holds the validators and amounts that need funding, with an empty `deposits` list.
     NoDeposit(Box<Advice>),
 }
 
@@ -222,7 +227,9 @@ enum Funds {
     Enough,
 }
 
-/// Returns each validator's funding state, provided that all beacon nodes with a fresh head agree on it.
+/// Returns each validator's withdrawal credentials and whether it is fully funded, counting queued deposits.
+///
+/// Uses only beacon nodes whose head is verified and recent (`Observation::is_fresh`), and fails if they disagree.
 fn agreed_standings(lock: &Lock, observations: &[Observation]) -> Result<Vec<Standing>, Blocker> {
     let fresh: Vec<&Observation> = observations.iter().filter(|observed| observed.is_fresh()).collect();
     let first = fresh.first().ok_or(Blocker::NoFreshHead)?;

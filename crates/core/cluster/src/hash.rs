@@ -29,9 +29,10 @@ static ZERO_SUBTREE: LazyLock<[Chunk; DEPTHS]> = LazyLock::new(|| {
     roots
 });
 
-/// The hash of one byte string, merkleised without its length, as for consensus messages and values.
+/// Returns the Merkle root of `bytes` split into 32-byte chunks, without mixing in the length. QBFT messages and the values they propose
+/// are hashed this way.
 ///
-/// Up to 32 bytes hash to themselves, padded with zeros.
+/// An input of up to 32 bytes is a single chunk, so it is returned unhashed, padded on the right with zeros.
 pub fn hash_bytes(bytes: &[u8]) -> [u8; 32] {
     let mut walker = HashWalker::new();
     walker.put_bytes(bytes);
@@ -59,7 +60,7 @@ pub struct HashWalker {
 pub struct Mark(usize);
 
 impl HashWalker {
-    /// Creates an empty walker.
+    /// Starts computing a hash tree root, with no fields appended yet.
     pub fn new() -> HashWalker {
         HashWalker::default()
     }

@@ -139,8 +139,8 @@ impl NodePublicKey {
         NodePublicKey::recover(digest, signature) == Some(*self)
     }
 
-    /// Derives the public key of [`NodeKey::visitor`], the second identity key with which a node connects to nodes that may be running a
-    /// different lock.
+    /// Derives the public key of [`NodeKey::visitor`]. A node uses that second libp2p identity to query nodes that may be running a
+    /// different cluster lock. The separate peer ID keeps such a connection from being mistaken for the node's regular one.
     pub fn visitor(&self) -> NodePublicKey {
         NodePublicKey(self.0.add_exp_tweak(&self.visitor_tweak()).expect(NO_OPPOSITE))
     }

@@ -1,4 +1,4 @@
-//! The two kinds of public keys of a distributed validator, as separate types.
+//! Separate types for a distributed validator's public key (`GroupKey`) and the public key of one node's share (`ShareKey`).
 
 use std::fmt;
 
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct GroupKey(pub PublicKeyBytes);
 
-/// The public key of one node's share of a validator key. The node's validator client has this key.
+/// The public key of one node's share of a validator key. The node's validator client signs with the matching secret share, and so knows
+/// the validator by this key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ShareKey(pub PublicKeyBytes);

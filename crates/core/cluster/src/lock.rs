@@ -22,7 +22,7 @@ pub use verify::{CHECKS, Check};
 pub struct Lock {
     /// The cluster definition that this lock was created from.
     pub definition: Definition,
-    /// The validators, in the order of the definition's addresses.
+    /// The cluster's validators, in the same order as their fee recipients and withdrawal addresses in `definition.addresses`.
     pub validators: Vec<Validator>,
     /// The aggregate of every key share's BLS signature over the lock hash.
     pub signature_aggregate: Vec<u8>,
@@ -52,7 +52,7 @@ pub struct Validator {
 /// One validator's public keys, decoded and checked to be valid curve points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatorKeys {
-    /// The validator's key.
+    /// The validator's public key on the beacon chain, which verifies the signatures combined from its key shares.
     pub group: GroupPublicKey,
     /// The validator's share keys. Share number `i` is at index `i - 1`.
     pub shares: Vec<SharePublicKey>,

@@ -4,7 +4,7 @@ use bls::ShareIndex;
 
 use crate::{Definition, Enr, Error, NodePublicKey};
 
-/// An operator's node.
+/// A cluster operator, identified by the ENR and public key of the node that they run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operator {
     /// The node's ENR.

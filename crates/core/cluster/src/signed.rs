@@ -14,7 +14,7 @@ use crate::GroupKey;
 /// signature is kept separately.
 #[derive(Clone, Debug)]
 pub enum Signed {
-    /// An attestation. The indices are not covered by the signature.
+    /// An attestation. The signature covers only `data`, and not the `validator` and `committee` indices.
     Attestation {
         /// The signed data.
         data: AttestationData,
@@ -48,7 +48,8 @@ pub enum Signed {
     },
     /// An aggregate of a committee's attestations.
     Aggregate(Arc<AggregateAndProof>),
-    /// A sync committee message for the head. Slot and validator are not covered by the signature.
+    /// A sync committee message, which votes for the head block. As in the consensus specification, the signed data is only the block root,
+    /// and not `slot` or `validator`.
     SyncMessage {
         /// The slot of the message.
         slot: Slot,
@@ -69,7 +70,8 @@ pub enum Signed {
     Contribution(Arc<ContributionAndProof>),
     /// A voluntary exit.
     Exit(VoluntaryExit),
-    /// An execution payload that the proposer built itself. The signature covers `root`, but not `slot`.
+    /// An execution payload that the proposer built itself (Gloas). The signed data is the root of the payload envelope. The variant's
+    /// `slot` field only selects the signing domain.
     Payload {
         /// The slot of the payload's block.
         slot: Slot,
@@ -85,7 +87,7 @@ pub enum Signed {
     },
     /// Proposer preferences: the fee recipient and gas limit that builders are to use.
     ProposerPreferences(ProposerPreferences),
-    /// A builder authorization, with which a proposer authenticates its requests to a builder.
+    /// The message that a proposer signs to prove to a block builder that a bid request comes from the slot's proposer (Gloas).
     BuilderRequest(BuilderRequestAuth),
 }
 
@@ -175,8 +177,10 @@ impl Signed {
         }
     }
 
-    /// Returns the [`Assignment`] of this message for the validator `key`. It distinguishes the signatures of a validator that signs
-    /// several times in one duty.
+    /// Returns the [`Assignment`] for this message, which tells apart the signatures that belong to one duty.
+    ///
+    /// It consists of the validator's `key` and a number, because some duties need several signatures from one validator. The number is the
+    /// subcommittee index for sync committee aggregation, a builder ID for a request to a builder, and 0 otherwise.
     pub fn assignment(&self, key: GroupKey) -> Assignment {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,

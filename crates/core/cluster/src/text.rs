@@ -51,7 +51,7 @@ impl Explain for NotText {
 /// A file is not JSON of the expected shape.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotJson {
-    /// The text encoding is unknown.
+    /// The file is not valid text in a supported encoding: UTF-8, or UTF-16 with a byte order mark.
     #[error(transparent)]
     Text(#[from] NotText),
     /// The JSON error and its position. The message never quotes the file, because an operator may have passed the password file by

@@ -12,15 +12,15 @@ use crate::Error;
 pub enum FormatVersion {
     /// The first version.
     V1_0,
-    /// Hashes the timestamp into the definition.
+    /// Includes the `timestamp` field in the definition hash.
     V1_1,
     /// Writes bytes as hex, no longer as base64.
     V1_2,
     /// Computes hashes according to the SSZ rules, and allows wallet signatures to be verified.
     V1_3,
-    /// Adds the creator.
+    /// Adds the `creator` field: the wallet address and signature of the person who wrote the cluster definition.
     V1_4,
-    /// Gives each validator its own addresses.
+    /// Gives each validator its own fee recipient and withdrawal address. In earlier versions, all validators share one of each.
     V1_5,
     /// Adds a signed deposit for each validator.
     V1_6,

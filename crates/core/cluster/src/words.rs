@@ -10,8 +10,9 @@ pub fn count(number: impl TryInto<u64>, noun: &str) -> String {
     }
 }
 
-/// Formats a duration in a single unit, such as "90 minutes". A larger unit is used only if the duration is exactly one of that unit, or at
-/// least two. Rounds down, so it never promises more time than there is.
+/// Formats a duration in a single unit: seconds, minutes, hours or days. Rounds down, so it never promises more time than there is.
+///
+/// A duration between one and two units uses the next smaller unit. So 60, 90 and 150 minutes give "1 hour", "90 minutes" and "2 hours".
 pub fn duration(seconds: u64) -> String {
     let fits = |(unit, _): &(u64, &str)| seconds >= 2 * unit || seconds == *unit;
     let larger = [(86_400, "day"), (3_600, "hour"), (60, "minute")].into_iter().find(fits);

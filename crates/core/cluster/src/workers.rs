@@ -9,7 +9,7 @@ pub trait Workers: Sync {
     fn run_all(&self, pieces: usize, work: &(dyn Fn(usize) + Sync));
 }
 
-/// A `Workers` implementation that runs all pieces in order on the calling thread.
+/// A `Workers` implementation without parallelism: it runs all work in order on the calling thread.
 #[derive(Clone, Copy, Debug)]
 pub struct Sequential;
 

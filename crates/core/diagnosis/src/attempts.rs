@@ -1,8 +1,9 @@
-//! Remembers the result of each component's latest attempt at each kind of work.
+//! Remembers whether each component, such as a beacon node or a signer, last succeeded or failed at each task, such as building or signing
+//! a block.
 //!
 //! A validator proposes only about every 140 days, so the passing of time does not show that a block production fault is fixed. A failure
-//! stays until the component succeeds or is removed, or the operator dismisses the failure. This affects only findings, never duties or
-//! readiness.
+//! stays until the component succeeds or is removed, or the operator dismisses the failure. This affects only the problems shown to the
+//! operator, never duties or readiness.
 //!
 //! The node stores the attempts as JSON, so the serialized names of fields and variants must never change.
 
@@ -38,27 +39,30 @@ pub enum Component {
     Peer(String),
     /// One of this node's configured builders.
     Builder(String),
-    /// All of this node's configured builders together.
+    /// The names of all of this node's configured builders, treated as one component. A failure of this component means that a block was
+    /// built without bids from some of them.
     Builders(Vec<String>),
 }
 
-/// A task whose latest success or failure is recorded for each `Component`, such as a beacon node or a signer.
+/// A task that a beacon node, signer or other `Component` can succeed or fail at, such as building or publishing a block. The latest result
+/// is kept for each pair of component and task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// Working on a duty of this kind, for example building the block (a beacon node) or signing it (a signer).
+    /// The component's part in a duty of this kind. In a block proposal, for example, a beacon node's part is to build the block, and a
+    /// signer's part is to sign it.
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// Publishing a block or a payload.
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
-    /// Signing the named kind of Gloas message.
+    /// A remote signer signing a message type that Gloas adds or changes. Holds the name of that type, such as "proposer preferences".
     Message(String),
     /// Requesting builders' bids for a block.
     Bids,
-    /// Delivering a proposed block's fees in full to the validator's fee recipient.
+    /// Paying a proposed block's fees to the validator's fee recipient. This counts as failed if the recipient did not get them in full.
     Fees,
 }
 
-/// How an attempt failed.
+/// How a component, such as a beacon node or a signer, failed at a task, such as building or signing a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
@@ -75,9 +79,10 @@ pub enum Fault {
     Unsigned,
     /// A block was built without builder bids, which may have cost fees. The field says why the bids were lost.
     Bids(LostBids),
-    /// A block did not pay its fees in full.
+    /// The validator's fee recipient did not get the full fees for a proposed block.
     Fees(FeeLoss),
-    /// An actual duty, as opposed to a readiness test, showed that the component is not ready for Gloas.
+    /// A real duty showed that a component, such as a signer or validator client, is not ready for the Gloas fork. Holds the requirements
+    /// that it failed.
     Gloas(Vec<Gap>),
 }
 
@@ -95,7 +100,8 @@ pub enum Miss {
     Late(i64),
     /// Too few nodes were connected during the duty's slot.
     TooFewNodes,
-    /// This node never saw the duty. The miss is known only from the node's record of on-chain rewards.
+    /// This node has no record of working on the duty, for example because it was not running. It learnt of the miss only later, from the
+    /// validator's on-chain rewards.
     Unseen,
 }
 
@@ -117,9 +123,11 @@ pub enum BuildFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LostBids {
-    /// Too few nodes signed the bid requests for the named builders.
+    /// Too few cluster nodes signed the bid requests to some builders. Each request needs the proposer's signature, and so a threshold of
+    /// partial signatures. Holds the names of those builders.
     Unsigned(Vec<String>),
-    /// The beacon node returned a usable block only when the request listed no builders, so the block was built without their bids.
+    /// The beacon node failed or timed out when asked for a block with the builders' bids. A second request, which listed no builders,
+    /// supplied the block.
     Spoiled,
 }
 
@@ -127,7 +135,7 @@ pub enum LostBids {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeLoss {
-    /// The fees went to a different address.
+    /// The fees went to an address other than the validator's fee recipient.
     Diverted,
     /// The block paid much less than a locally built one would have.
     Underpaid,
@@ -137,21 +145,21 @@ pub enum FeeLoss {
     BrokenPromise(String),
 }
 
-/// A component's latest attempt at one kind of work.
+/// The result of the latest attempt by one component, such as a beacon node, at one task, such as building a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// The component that attempted `work`, such as a beacon node or a signer.
     #[serde(rename = "party")]
     pub component: Component,
-    /// What was attempted.
+    /// The task that the component attempted, such as building or publishing a block.
     pub work: Work,
-    /// The slot of the duty that the attempt belongs to.
+    /// The slot of the duty for which `component` attempted `work`.
     pub slot: Slot,
     /// How the attempt failed, or `None` if it succeeded.
     pub fault: Option<Fault>,
     /// The number of consecutive failures before this attempt.
     pub failures_before: u8,
-    /// True if the failure was cleared, either by the operator or because the component was removed.
+    /// True if `fault` is no longer reported, because the operator dismissed it or `component` is no longer in use.
     pub is_dismissed: bool,
 }
 
@@ -167,22 +175,22 @@ impl Attempt {
         self.has_open_fault() && self.failures_before >= tolerated
     }
 
-    /// Returns true if this attempt failed and the failure still stands. It is cleared when the operator dismisses it, or when the failed
-    /// component is removed.
+    /// Returns true if `component` failed at `work`, and that failure has not been dismissed. It is dismissed by the operator, or when the
+    /// component, such as a beacon node, is no longer in use.
     pub fn has_open_fault(&self) -> bool {
         self.fault.is_some() && !self.is_dismissed
     }
 }
 
-/// The latest attempt of each component at each kind of work.
+/// The latest success or failure of each component, such as a beacon node or a signer, at each task, such as building or signing a block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts(Vec<Attempt>);
 
 impl Attempts {
-    /// Restores the attempts that an earlier run stored: whether each component, such as a beacon node or a signer, last succeeded or
-    /// failed at each kind of work.
+    /// Restores the results that were saved before a restart. Each records whether a component, such as a beacon node, succeeded at a task,
+    /// such as building a block.
     ///
-    /// Attempts after slot `last` are dropped. They come from a wrong clock, and would cause real attempts to be ignored as older.
+    /// Results for slots after `last` are dropped. They come from a wrong clock, and would make new results look outdated.
     pub fn restore(stored: Vec<Attempt>, last: Slot) -> Attempts {
         let mut attempts = Attempts::default();
         for attempt in stored.into_iter().take(MOST_ATTEMPTS) {
@@ -193,12 +201,13 @@ impl Attempts {
         attempts
     }
 
-    /// All attempts, as they are stored.
+    /// Returns the latest result, successful or not, for each component and task, such as a beacon node building a block.
     pub fn all(&self) -> &[Attempt] {
         &self.0
     }
 
-    /// Returns the failures to report to the operator, from each component's latest attempt at each kind of work.
+    /// Returns the failed attempts to report to the operator, such as a beacon node's failure to build its latest block. Omits dismissed
+    /// failures, and occasional misses of frequent duties.
     pub fn failures(&self) -> impl Iterator<Item = &Attempt> {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }
@@ -208,7 +217,10 @@ impl Attempts {
         self.0.iter().find(|attempt| attempt.component == *component && attempt.work == *work)
     }
 
-    /// Records the result of an attempt. It overwrites a result for the same slot, and is ignored if a later slot already has one.
+    /// Records whether `component` succeeded at `work` in `slot`. `fault` is `None` for a success.
+    ///
+    /// Only one result is kept for each pair of `component` and `work`. The new result replaces it, unless the stored one is from a later
+    /// slot.
     pub fn note(&mut self, component: Component, work: Work, slot: Slot, fault: Option<Fault>) {
         let Some(latest) = self.0.iter_mut().find(|known| known.component == component && known.work == work)
         else {
@@ -232,7 +244,8 @@ impl Attempts {
         latest.fault = fault;
     }
 
-    /// Dismisses the failures that match `applies`. A component's next failure counts again.
+    /// Marks the failed attempts that match `applies` as dismissed, so that they are no longer reported to the operator. The dismissal does
+    /// not cover failures in later slots.
     pub fn dismiss(&mut self, applies: impl Fn(&Attempt) -> bool) {
         for attempt in &mut self.0 {
             if attempt.fault.is_some() && applies(attempt) {
@@ -241,9 +254,10 @@ impl Attempts {
         }
     }
 
-    /// Returns the latest slot in which this node's signer or validator client failed to sign. Only counts failures that the operator has
-    /// since dismissed as fixed, or whose component was removed. The slot is reported to peers, which then clear their own record of that
-    /// failure.
+    /// Returns the slot of the latest signing failure that this node's operator has dealt with, by marking it as fixed or by removing the
+    /// signer or validator client that failed.
+    ///
+    /// The slot is sent to the peers, so that they stop warning their own operators about this node's signing failures up to that slot.
     pub fn repaired_slot(&self) -> Option<Slot> {
         self.0
             .iter()

@@ -26,7 +26,7 @@ pub struct Banner {
 /// One problem listed under the banner's headline.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Problem {
-    /// What the problem is about.
+    /// A machine-readable identifier for the kind of problem, such as a full disk or an offline peer.
     pub key: Subject,
     /// How urgent the problem is.
     pub severity: Severity,
@@ -56,7 +56,8 @@ pub enum Severity {
 }
 
 impl Banner {
-    /// Builds the banner from a node's status. The node may run any release.
+    /// Builds the headline and problem list shown at the top of `phalanx status` and the dashboard. `status` may come from a node that runs
+    /// a different Phalanx version.
     pub fn of(status: &NodeStatus) -> Banner {
         let mut banner = match status.verdict.tasks {
             Some(_) => Banner::of_findings(status),
@@ -108,8 +109,8 @@ impl Banner {
         Banner { headline, problems }
     }
 
-    /// Builds the banner for a node that runs 0.5.0 or earlier. Those releases report no causes or tasks, and 0.1.0 reports only whether
-    /// the node is ready.
+    /// Builds the headline and problem list for a node that runs Phalanx 0.5.0 or earlier. The status of those releases has no separate
+    /// cause for each problem, and no to-do list for the operator. Release 0.1.0 reports only whether the node is ready.
     fn of_release_without_findings(status: &NodeStatus) -> Banner {
         let NodeStatus { verdict, ready, .. } = status;
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };

@@ -52,7 +52,8 @@ pub const fn next_step(condition: Condition) -> Option<Step> {
     Step::of_condition(condition)
 }
 
-/// Describes any operator's beacon node: its clients, plus its role and condition unless it is a healthy main beacon node.
+/// Formats a one-line description of a beacon node, which may be this node's or a peer's. It names the consensus and execution clients. It
+/// adds in brackets whether the beacon node is a fallback or a spare, and any health problem.
 pub fn endpoint(endpoint: &EndpointReport) -> String {
     let role = (endpoint.role != Role::Main).then(|| endpoint.role.name());
     let problem = next_step(endpoint.condition).map(|_| condition(endpoint.condition));
@@ -145,10 +146,11 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     lines
 }
 
-/// Returns the layer (consensus or execution) that would have fewer than two different clients left if the client in `risk` failed.
+/// Returns the layer (consensus or execution) in which the cluster would have fewer than two different clients if the client in `risk`
+/// failed. `None` if both layers would keep two.
 ///
-/// The two-client rule requires two different clients in each layer to agree on the checkpoints. Returns `None` if no node has that rule
-/// enabled, or if both layers would keep two clients.
+/// This matters only for the optional two-client rule, under which a node attests only if two different clients in each layer agree. So the
+/// result is also `None` if no node has enabled that rule.
 fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
     let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
     let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));

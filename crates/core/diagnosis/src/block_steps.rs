@@ -16,27 +16,29 @@ use crate::words::{listed, seconds};
 pub struct BlockSteps {
     /// The block's slot.
     pub slot: u64,
-    /// When this node requested a block from a beacon node.
+    /// When this node first requested a block from a beacon node, in milliseconds from the start of the slot.
     pub requested_ms: Option<i64>,
-    /// When this node received the first block from a beacon node.
+    /// When any of this node's beacon nodes first returned a block, in milliseconds from the start of the slot.
     pub built_ms: Option<i64>,
-    /// When the cluster agreed.
+    /// When the cluster agreed on which block to sign, in milliseconds from the start of the slot.
     pub decided_ms: Option<i64>,
-    /// When this node signed.
+    /// When this node signed the block with its key share, in milliseconds from the start of the slot.
     pub signed_ms: Option<i64>,
-    /// When enough nodes had signed.
+    /// When a threshold of nodes had signed the block, in milliseconds from the start of the slot.
     pub complete_ms: Option<i64>,
-    /// When a beacon node accepted the block, or showed that a peer had published it.
+    /// When a beacon node accepted the signed block, or when this node saw that a peer had published it. In milliseconds from the start of
+    /// the slot.
     pub published_ms: Option<i64>,
     /// The round in which the cluster agreed.
     pub round: Option<u64>,
     /// The consensus leader that first proposed the decided block. Later leaders may have re-proposed it.
     pub leader: Option<String>,
-    /// The node whose turn it was to propose: the first one in the leader order that was online.
+    /// The cluster node that was expected to lead consensus on this block: the first online node in the QBFT leader rotation. It differs
+    /// from `leader` if another node took over.
     pub turn: Option<String>,
     /// The nodes whose signatures have arrived.
     pub signers: Vec<String>,
-    /// The code of the engine's reason for counting the block as missed.
+    /// Why the duty engine counted the block as missed, as the string from `Reason::code`. `None` if it reported no miss.
     pub reason: Option<String>,
     /// True if this node did not see the block published, or knows that it is missing from the chain.
     pub is_lost: bool,
@@ -73,7 +75,8 @@ impl BlockSteps {
         }
     }
 
-    /// Describes the timeline, and the reason for a miss, in full sentences.
+    /// Describes in full sentences when the block was requested, built, agreed, signed and published. Adds the reason if the block was
+    /// missed.
     pub fn text(&self) -> String {
         let steps = [
             ("requested", self.requested_ms),

@@ -13,7 +13,8 @@ use crate::readiness::Readiness;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
-/// Returns true if the node at `position` can sign, and has been running long enough to have detected its own faults.
+/// Returns true if the node of the operator with index `position` can sign. The node must also have run long enough for that to be
+/// reliable, because just after startup it may not have noticed its problems yet.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
     let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;
@@ -21,8 +22,11 @@ pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool
     assessed.state == NodeState::Able && !node.says_unable && !node.is_waiting && !node.is_too_new_to_assess
 }
 
-/// Returns true if there is evidence that the problem with this subject is over. The caller must also check that the subject no longer has
-/// a finding.
+/// Returns true if there is positive evidence that the problem identified by `subject` is over, for example that an offline peer is
+/// connected again.
+///
+/// A true result alone is not enough to resolve an alert. The caller must also check that the problem is missing from the current
+/// diagnosis.
 pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> bool {
     // The brake hides other problems.
     if facts.nodes[facts.me].is_too_new_to_assess || facts.readiness == Readiness::Brake {

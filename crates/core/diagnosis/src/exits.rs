@@ -16,22 +16,25 @@ pub enum Outcome {
     Refused,
     /// A beacon node accepted the exit.
     Published,
-    /// The operator dropped the exit, so the node no longer submits it.
+    /// This node's operator cancelled the exit with `phalanx exit drop`, so this node no longer submits it. Other nodes may still broadcast
+    /// it.
     Dropped,
 }
 
 /// One validator's voluntary exit that is not on the chain yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpenExit {
-    /// The share numbers that have signed, grouped by the exit epoch they signed. Peers' signatures are only verified once the exit is
-    /// complete.
+    /// The operators that have signed the exit, grouped by the exit epoch they signed. Each is identified by its share number, which starts
+    /// at 1.
+    ///
+    /// Peers' partial signatures are not verified until there are enough to combine.
     pub signers: BTreeMap<Epoch, BTreeSet<u8>>,
     /// The result of publishing the exit. `None` until enough operators have signed.
     pub outcome: Option<Outcome>,
 }
 
 impl OpenExit {
-    /// Describes who has signed for which epoch.
+    /// Returns a text that lists the operators who have signed this voluntary exit, grouped by the exit epoch that they signed.
     pub fn signers_text(&self) -> String {
         let of_epoch = |(epoch, shares): (&Epoch, &BTreeSet<u8>)| {
             let names: Vec<String> =
@@ -77,17 +80,18 @@ impl Exits {
         self.open.entry(key).or_default().outcome.replace(outcome)
     }
 
-    /// Removes the exits of validators that are already exiting.
+    /// Stops tracking the signed exits of validators for which `is_leaving` returns true, meaning that they are already exiting on the
+    /// chain.
     pub fn forget(&mut self, is_leaving: impl Fn(&GroupKey) -> bool) {
         self.open.retain(|key, _| !is_leaving(key));
     }
 
-    /// How many open exits meet the condition.
+    /// Counts the signed voluntary exits that are not on the chain yet and for which `applies` returns true.
     pub(crate) fn count(&self, applies: impl Fn(&OpenExit) -> bool) -> usize {
         self.open.values().filter(|exit| applies(exit)).count()
     }
 
-    /// Returns all open exits, as served in `/exits.json`.
+    /// Returns the voluntary exits that operators have signed but that are not on the chain yet. They are served at `/exits.json`.
     pub fn all(&self) -> BTreeMap<GroupKey, OpenExit> {
         self.open.clone()
     }

@@ -46,8 +46,10 @@ pub fn in_general(readiness: Readiness) -> Advice {
     Advice::new(readiness.cause(), Step::BecomeReady(readiness))
 }
 
-/// Returns the advice for a doppelganger check whose liveness requests are rejected. `None` if they are not, or while a failing beacon node
-/// is the actual problem.
+/// Returns advice for the operator if the doppelganger check is stuck because every synced beacon node rejects validator liveness requests.
+///
+/// Returns `None` otherwise. Also returns `None` while the beacon nodes are down, syncing or far behind, because that is then the real
+/// problem.
 pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
     let response =
         facts.degradations.get(&Degradation::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
@@ -128,7 +130,8 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     )
 }
 
-/// Explains what a starting node's rollback check is waiting for, and until when.
+/// Explains why a node that has just started is not signing yet, and when it will. The node is checking with its peers that its slashing
+/// protection database was not rolled back to an older state.
 pub fn rollback_check(check: &StartCheck) -> Advice {
     let StartCheck {
         response_count: responded,

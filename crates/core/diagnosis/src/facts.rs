@@ -39,11 +39,11 @@ pub enum ProposerConfigState {
     /// It matches the cluster's settings, or is not in use.
     #[default]
     Fine,
-    /// Phalanx recently changed the file, so the validator client needs a restart.
+    /// Phalanx recently rewrote `proposer-config.json`, so the validator client needs a restart to load it.
     Rewritten,
     /// The file differs from the cluster's settings, or cannot be read or written.
     Problem {
-        /// What is wrong.
+        /// What is wrong with `proposer-config.json`, as a message for the operator.
         cause: String,
         /// How to fix it.
         help: String,
@@ -59,29 +59,34 @@ pub struct Facts {
     pub epoch: Epoch,
     /// This node's position among the operators.
     pub me: usize,
-    /// The number of nodes needed to sign: the threshold or the quorum, whichever is larger.
+    /// The number of working nodes needed to perform a duty. This is the larger of the signing threshold and the number of nodes that QBFT
+    /// consensus needs to decide.
     pub needed: usize,
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeFacts>,
-    /// The single points of failure in this node's connections to its peers.
+    /// Weak points in the network routes (ways) to this node's peers: peers that are reachable only through one relay or one other peer,
+    /// and a change of this node's public IP address.
     pub ways: Ways,
     /// True if the quorum has only just been restored, so that peers' reports may still reflect the outage.
     pub is_quorum_new: bool,
 
-    /// Whether this node is ready.
+    /// Whether this node is ready to perform validator duties and, if not, why.
     pub readiness: Readiness,
     /// The specific reason why the node is not ready, if one is known.
     pub blocker: Option<Blocker>,
     /// The normal startup step that the node is waiting for, if any.
     pub wait: Option<Wait>,
-    /// The state of the key shares.
+    /// Whether this node's key shares are current or affected by a cluster change, and when they expire.
     pub shares: SharesFacts,
     /// The ongoing faults that no missed duty would reveal, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
-    /// The risks and beacon node degradations that a check since startup has shown to be absent. Their alerts are resolved only on this
-    /// evidence. Not seeing a problem is not enough, because a restarted node may not have noticed it yet.
+    /// The problems that this node has tested for since startup and found to be absent. Covers risks, such as a second node running with
+    /// this node's key, and partial beacon node failures, such as rejected builder registrations.
+    ///
+    /// This is the evidence for resolving their alerts. The mere absence of a report would not do, because a restarted node may not have
+    /// noticed the problem yet.
     pub ruled_out: Vec<Subject>,
-    /// The free space on the ledger's disk.
+    /// The free space on the disk that holds the slashing protection database, if known.
     pub free_bytes: Option<u64>,
     /// Why a backup is due.
     pub backup_need: Option<BackupNeed>,
@@ -89,16 +94,17 @@ pub struct Facts {
     pub ignored_settings: Vec<String>,
     /// The files and directories with secrets that other users can read. `None` until the node has checked.
     pub exposed_secrets: Option<Vec<String>>,
-    /// The state of the validator client's proposer config.
+    /// Whether the validator client's `proposer-config.json` matches the cluster's settings, was just rewritten, or has a problem.
     pub proposer_config: ProposerConfigState,
-    /// The suggested changes, the oldest first.
+    /// The changes to the cluster that operators have suggested for approval, such as a new fee recipient or an exit. Oldest first.
     pub changes: Vec<Change>,
 
     /// The name (without credentials) and condition of each of this node's beacon nodes.
     pub beacon_nodes: Vec<(String, Condition)>,
     /// Which of this node's beacon nodes are stuck without peers.
     pub isolation: Isolation,
-    /// The services that this node's beacon nodes currently fail to provide, each with the beacon node's response.
+    /// The specific things that otherwise healthy beacon nodes are failing to do, such as accepting builder registrations. Each maps to the
+    /// beacon node's response.
     pub degradations: BTreeMap<Degradation, String>,
     /// Whether blocks keep reaching this node's beacon nodes after the attestation deadline.
     pub are_heads_late: bool,
@@ -113,9 +119,14 @@ pub struct Facts {
 
     /// The start of the Gloas fork, in Unix seconds. `None` until the beacon nodes schedule it.
     pub gloas_begins: Option<u64>,
-    /// The announced start of Gloas in Unix seconds, if the beacon nodes have not scheduled it.
+    /// The publicly announced start of the Gloas fork, in Unix seconds, if the beacon nodes have missed that announcement. Otherwise
+    /// `None`.
+    ///
+    /// They have missed it if they schedule no Gloas fork, or an earlier date, which is assumed to be obsolete. A later date is accepted as
+    /// a postponement.
     pub gloas_announced: Option<u64>,
-    /// True if every Gloas readiness test of this node's components has run and found no gap.
+    /// True if all tests of whether this node's setup is ready for the Gloas fork have run and passed. They cover its beacon nodes,
+    /// validator client, remote signers, builders and execution client.
     pub has_passed_gloas_tests: bool,
     /// True if a Gloas readiness test has no result yet.
     pub is_gloas_test_pending: bool,
@@ -126,7 +137,7 @@ pub struct Facts {
     /// True if most peers use builders, but this node does not because `builder-api` is unset. `None` until enough peers have reported.
     pub lacks_builder_setting: Option<bool>,
 
-    /// How many validators the lock has.
+    /// The total number of validators in the cluster lock, whether or not they are active.
     pub validators: usize,
     /// The number of validators that have duties and are not slashed.
     pub active: usize,
@@ -147,18 +158,20 @@ pub struct Facts {
 
     /// The results of finished attestation duties in recent epochs, one per slot, latest first.
     pub attestations: Vec<Tally>,
-    /// True if attestations were missed so recently that the reward history, which lags by a few epochs, may not show a recovery yet.
+    /// True if attestations were missed within the last few epochs. Reward data lags by that long, so it may still show a loss even if the
+    /// cluster is attesting again.
     pub has_missed_lately: bool,
     /// The results of finished block proposals in recent epochs, latest first.
     pub blocks: Vec<Tally>,
     /// The results of finished duties other than attestations and block proposals in recent epochs, by kind, latest first.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
-    /// An assessment of whether recent attestations earn enough, based on the node's record of what the chain paid.
+    /// Whether recent attestations show a lasting loss of rewards, and how large it is, based on what the chain paid.
     pub earning: Earning,
-    /// The latest payment that a builder promised but failed to make, if the cluster still accepts that builder's promises.
+    /// The latest block for which a builder paid less than its bid promised. Set only while the cluster is still configured to accept that
+    /// builder's bids on trust, without a guaranteed payment.
     pub broken_trust: Option<BrokenTrust>,
-    /// Each task that a component failed the last time it tried, such as a beacon node building a block or a signer signing one. A failure
-    /// stays here, however old, until it is resolved or the operator dismisses it.
+    /// The operations whose latest attempt failed, such as a beacon node building a block or a signer signing one. A failure stays here,
+    /// however old, until it is resolved or the operator dismisses it.
     pub failures: Vec<Failure>,
 }
 
@@ -198,9 +211,9 @@ impl Facts {
 pub struct Failure {
     /// The component that failed.
     pub component: Component,
-    /// The component's position, if it is a beacon node or a peer.
+    /// If a beacon node failed, its index in this node's list of beacon nodes. If a peer failed, its operator index. Otherwise `None`.
     pub position: Option<usize>,
-    /// The work at which the beacon node, signer or other component failed.
+    /// The operation that failed, such as building, signing or publishing a block.
     pub work: Work,
     /// How the attempt failed.
     pub fault: Fault,
@@ -219,8 +232,10 @@ pub enum Blocker {
     Brake(Vec<ValidatorIndex>),
     /// Peers have not yet confirmed that the node's slashing protection database is up to date (the rollback check).
     RollbackCheck(StartCheck),
-    /// The node was restored from a backup, and its key shares may be outdated. The field is `Some` if the operator must confirm manually
-    /// that the shares are current. It then lists the peers that have not vouched for the shares.
+    /// The node was restored from a backup, and the cluster may have replaced its key shares since.
+    ///
+    /// With `None`, the node is still waiting for its peers to confirm that the shares are current. With `Some`, the operator must confirm
+    /// that manually, and the list has the peers that have not confirmed it.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
     /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
@@ -229,9 +244,10 @@ pub enum Blocker {
 /// A disagreement between this node's fork schedule and that of some of its beacon nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForkDissent {
-    /// The names of the beacon nodes that disagree, each with the first value that differs.
+    /// The names of the beacon nodes whose fork schedule differs from the one that this node follows, each with the first value that
+    /// differs.
     pub differing: Vec<(String, Difference)>,
-    /// The names of the beacon nodes that agree with this node.
+    /// The names of the beacon nodes whose fork schedule matches the one that this node follows.
     pub agreeing: Vec<String>,
 }
 
@@ -240,7 +256,7 @@ pub struct ForkDissent {
 pub struct OpenedKeystores {
     /// The number of validators whose key shares are ready to sign.
     pub ready: usize,
-    /// The number of validators in the cluster.
+    /// The total that `ready` counts towards: the number of validators in the cluster.
     pub all: usize,
 }
 
@@ -255,7 +271,8 @@ pub enum Wait {
     OtherClient,
     /// The node was restored from a backup, and is waiting for its doppelganger check to end.
     RestoredShares,
-    /// The node was restored from a backup, and is fetching its new key shares. Peers store an encrypted copy of those shares.
+    /// The node was restored from a backup, and the cluster has reshared its keys since that backup. The node is fetching its new key
+    /// shares from peers, which store an encrypted copy.
     NewShares,
     /// The node is decrypting its keystores.
     Keystores(OpenedKeystores),
@@ -264,10 +281,10 @@ pub enum Wait {
 /// How recently a node started. Some problems are normal shortly after startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Age {
-    /// The node may not have connected to its peers yet.
+    /// The node started so recently that it is normal for it not to be connected to its peers yet.
     Connecting,
-    /// The node has had time to connect to its peers, but started less than three epochs ago. Startup checks, such as that of its slashing
-    /// database, may still keep it from attesting.
+    /// The node started at least 30 seconds ago, so it should have connected to its peers, but less than three epochs ago. It may still be
+    /// waiting for startup checks, such as that of its slashing protection database, before it attests.
     Waiting,
     /// The node has run for at least three epochs, which is long enough to connect to its peers and start attesting. Also used if its start
     /// time is unknown.
@@ -288,16 +305,20 @@ pub struct NodeFacts {
     pub is_connected: bool,
     /// True if the node has stopped responding to pings.
     pub is_silent: bool,
-    /// True if the peer's cluster lock differs from this node's, and a switch to a new lock does not explain the difference. If the peer's
-    /// key shares differ too, `is_connected` is false.
+    /// True if the peer's cluster lock unexpectedly differs from this node's. A brief difference is expected while the nodes switch to a
+    /// new cluster lock, and does not count.
+    ///
+    /// If the two cluster locks also list different key shares, `is_connected` is false.
     pub has_other_lock: bool,
     /// The number of nodes that the peer reports it can reach only through this node.
     pub reached_through_me: usize,
     /// True if the peer has reported that it cannot perform its duties. For the local node: true if its signers cannot sign for every
     /// validator.
     pub says_unable: bool,
-    /// True if the peer has reported that it cannot sign yet. For the local node: true if it reports ready, but is still in a startup wait
-    /// or has not yet produced a signature to show that signing works.
+    /// True if the node is still starting, so it cannot be relied on to sign yet.
+    ///
+    /// A peer reports this itself. For the local node, it means that the startup check of its slashing protection database still blocks
+    /// some duties, or that its validator client has not signed anything yet.
     pub is_waiting: bool,
     /// True if the node started so recently that it may not have detected its own faults.
     pub is_too_new_to_assess: bool,
@@ -312,19 +333,19 @@ pub struct NodeFacts {
     /// True if the node described here is one of those that keep the cluster from signing builder blocks. It has `builder-api` off, and
     /// fewer than `threshold` nodes have it on.
     pub blocks_builders: bool,
-    /// True if the node requires two different clients per layer to agree on checkpoints (the two-client rule), but the cluster has no
-    /// second client.
+    /// True if the node cannot attest because the cluster lacks client diversity. The node is configured to attest only if two different
+    /// consensus clients and two different execution clients agree on the checkpoints, but the cluster has no second client.
     pub lacks_second_client: bool,
     /// True if the peer reports that it runs Charon.
     pub runs_charon: bool,
-    /// The kinds of Gloas readiness gaps that the peer reports.
+    /// The kinds of components, such as beacon node or remote signer, that the peer reports as not known to be ready for the Gloas fork.
     pub gloas_gaps: GapKinds,
     /// True if the fork schedule that the peer reports ends before Gloas.
     pub lacks_gloas: bool,
     /// The condition of the node's healthiest beacon node, if it has reported one.
     pub beacon_node: Option<Condition>,
-    /// Whether this operator's node signed attestations, per slot, latest first. Omits slots in which no node attested, and slots in which
-    /// it was not connected to the local node.
+    /// For each recent slot, latest first: whether the node described here signed that slot's attestations. Omits slots in which no node
+    /// attested. For a peer, covers only the slots since it last connected to the local node.
     pub signed: Vec<(Slot, bool)>,
 }
 
@@ -333,19 +354,24 @@ pub struct NodeFacts {
 pub struct Tally {
     /// The duty's slot.
     pub slot: Slot,
-    /// The number of signatures that were published, excluding those known to be missing from the chain.
+    /// How many of the duty's signed messages, such as attestations, were published. Excludes those that the chain is known not to have
+    /// included.
     pub succeeded: usize,
-    /// The number of signatures that were due.
+    /// How many signed messages the duty required: one per validator, or one for each of a validator's sync subcommittees. Excludes slashed
+    /// validators.
     pub expected: usize,
-    /// One of the reasons why signatures were missed. `None` if the engine has not reported any.
+    /// Why some of the duty's messages, such as attestations, were missed. If there are several reasons, this is the first in `Reason`'s
+    /// sort order. `None` if no reason other than a slashed validator has been reported.
     pub reason: Option<Reason>,
     /// The step at which the duty stopped, if it did not finish.
     pub stall: Stall,
-    /// True if all signatures were published, but the blocks that should include them have not been checked yet.
+    /// True if all of the duty's attestations or sync committee messages were published, but this node is still waiting to see whether
+    /// blocks include them.
     pub is_awaited: bool,
     /// True if some signatures were published but not included on the chain.
     pub is_left_out: bool,
-    /// True if some of the duty's signatures were not seen to be published, but peers may have published them without this node noticing.
+    /// True if the duty's outcome is unknown. This node did not publish all of the duty's signed messages, and could not see whether its
+    /// peers published the rest.
     pub is_unknown: bool,
     /// True if this node has combined a threshold of partial signatures into at least one full signature for the duty.
     pub is_signed: bool,

@@ -1,4 +1,5 @@
-//! Derives the findings from the facts, and puts them in order.
+//! Turns a snapshot of the node's and the cluster's state (`Facts`) into the problems to show to the operator (`Finding`). The most severe
+//! problems come first.
 
 mod beacon_nodes;
 pub(crate) mod bottleneck;

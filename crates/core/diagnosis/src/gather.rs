@@ -1,4 +1,5 @@
-//! Turns what a node has observed over time into a snapshot of facts for the diagnosis.
+//! Condenses a node's running `Observations` into `Facts`: the state of the node and its cluster at one moment. The health diagnosis is
+//! computed from that snapshot.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +23,12 @@ use crate::status::Outcome;
 /// For how many seconds after its start a node may still be connecting to its peers.
 const CONNECTING_S: u64 = 30;
 
-/// For how many seconds after an outage the cluster counts as just recovered. By the end of this time, the peers have been polled again on
-/// whether they can perform their duties.
+/// The grace period after a cluster outage, in seconds. During it, a peer's report that it cannot sign is not treated as a fault, because
+/// the report may date from the outage. By its end, the peers have been polled again.
 const RECOVERY_S: u64 = 12;
 
-/// How many epochs a node may have to wait after startup before it attests, including the epoch in which it started.
+/// For how many epochs after startup it is normal for a node not to attest, including the epoch in which it started. Startup checks, such
+/// as that of the slashing protection database, can take this long.
 const WAITING_EPOCHS: u64 = 3;
 
 /// How many slots a node needs after startup to assess its beacon nodes and receive reports on its peers' beacon nodes.
@@ -38,7 +40,8 @@ const PLANNED_RESTART_SLOTS: u64 = 20;
 /// The maximum number of epochs until an attestation's reward appears in the node's reward history.
 const ACCOUNTING_EPOCHS: u64 = 4;
 
-/// The number of slots after an attestation's slot that the node is given to check whether the chain has included the attestation.
+/// For how many slots after an attestation's slot the node normally waits to see it included on chain before it assesses the duty. Also
+/// applies to sync committee messages.
 const INCLUSION_SLOTS: u64 = 5;
 
 /// A node's observations, together with the time at which they are evaluated.
@@ -51,7 +54,8 @@ struct Moment<'a> {
 }
 
 impl Facts {
-    /// Builds the facts at time `now` from the observations of the node at position `me`.
+    /// Takes a snapshot of the node and its cluster at time `now`, as input for the health diagnosis. `observed` is what the running node
+    /// has recorded so far, and `me` is its peer index.
     pub fn gather(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> Facts {
         let overview = observed.beacon_overview.clone().unwrap_or_default();
         let moment = Moment { observed, overview: &overview, me, now, spec };
@@ -259,8 +263,10 @@ impl Moment<'_> {
         }
     }
 
-    /// Returns the startup step that the node is waiting for, if any. A wait that may never end by itself also gives `None`, because its
-    /// cause is shown to the operator as a problem instead.
+    /// Returns the startup step that the node is waiting for, if that step should finish without the operator's help.
+    ///
+    /// Returns `None` if the node is not waiting. Also returns `None` if the wait might never end, for example because peers are offline.
+    /// The operator is then shown the cause as a problem, rather than as normal startup.
     fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
         let observed = self.observed;
         let is_connecting = self.own_age() == Age::Connecting;
@@ -297,7 +303,10 @@ impl Moment<'_> {
         }
     }
 
-    /// Returns the Unix time at which the node will start attesting even if its peers send no further reports.
+    /// Returns the Unix time at which the rollback check will let the node attest, even if no more peers reply. That startup check asks the
+    /// peers what this node has signed, in case its slashing protection database has lost records.
+    ///
+    /// Returns `None` if no check is pending or its end is unknown.
     fn end_of_rollback_check(&self) -> Option<u64> {
         let check = self.observed.start_check.filter(|check| check.is_time_confirmed)?;
         // Attestations that are still withheld in their first epoch wait for the chain to justify a source.

@@ -44,10 +44,11 @@ pub fn begins(spec: &Spec) -> Option<u64> {
     Some(start_of(spec, first_epoch(spec)?))
 }
 
-/// Returns the publicly announced start of Gloas, in Unix seconds, if `spec` does not reflect that announcement.
+/// Detects an outdated fork schedule. Returns the publicly announced start of Gloas, in Unix seconds, if `spec` has no Gloas date or an
+/// earlier one.
 ///
-/// That is the case if `spec` has not scheduled Gloas, or schedules it before the announced date. An earlier date is assumed to be
-/// obsolete, whereas a later one is accepted as a postponement.
+/// Returns `None` if no date is known to be announced for this network, or if `spec` has that date or a later one. A later date is taken to
+/// be a postponement.
 pub fn missed_announcement(spec: &Spec) -> Option<u64> {
     let network = public_network(spec)?;
     let (_, announced) = ANNOUNCED.into_iter().find(|(name, _)| *name == network.name)?;

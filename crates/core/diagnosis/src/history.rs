@@ -33,7 +33,7 @@ pub(crate) const KINDS: [DutyKind; 8] = [
 /// A node's record of its recent and planned duties, and of its validators' state on the chain.
 #[derive(Debug, Default)]
 pub struct History {
-    /// The duties of the last epochs.
+    /// The progress and outcome of each duty in the current epoch and the two before it.
     pub duties: BTreeMap<Duty, Steps>,
     pub(crate) planned: BTreeMap<Epoch, Planned>,
     pub(crate) validators: Arc<[ChainValidator]>,
@@ -76,67 +76,73 @@ impl ChainValidator {
 /// The progress of one duty. Times are in milliseconds from the start of its slot.
 #[derive(Clone, Debug, Default)]
 pub struct Steps {
-    /// When the beacon node returned the value to agree on.
+    /// When the beacon node first returned the duty's data to sign, in milliseconds from the start of the slot.
     pub fetched: Option<i64>,
-    /// When the cluster reached consensus.
+    /// When the cluster reached consensus on the data to sign, in milliseconds from the start of the slot.
     pub decided: Option<i64>,
     /// The round in which the cluster reached consensus.
     pub round: Option<u64>,
-    /// The leader of the deciding round, if the duty is a block proposal.
+    /// The node that led the QBFT round in which the cluster agreed on the block. `None` until then, and for duties other than block
+    /// proposals.
     pub leader: Option<PeerIndex>,
-    /// When this node signed.
+    /// When this node produced its first partial signature for the duty, in milliseconds from the start of the slot.
     pub signed: Option<i64>,
-    /// When enough nodes had signed.
+    /// When this node first combined a threshold of partial signatures into a full signature for the duty, in milliseconds from the start
+    /// of the slot.
     pub complete: Option<i64>,
-    /// When a beacon node accepted the result, or showed that peers had published it.
+    /// When a beacon node first accepted one of the duty's signed messages, or showed that peers had published it. In milliseconds from the
+    /// start of the slot.
     pub published: Option<i64>,
     /// The number of signatures that the duty needs: one per validator, or one for each of a validator's subcommittees.
     pub expected: usize,
     /// How many of the expected signatures belong to slashed validators, for which nobody signs.
     pub slashed: usize,
-    /// The number of signatures that a beacon node accepted.
+    /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
-    /// Identifies the signatures counted in `done`, by validator and sync subcommittee. This avoids double counting, since a signature may
-    /// be found on the chain before this node also publishes it.
+    /// Identifies the duty's published messages, by validator and sync subcommittee. This keeps the counter `done` from counting a message
+    /// twice, since a message may be found on the chain before this node also publishes it.
     pub done_assignments: BTreeSet<Assignment>,
     /// True if the duty has ended and a beacon node accepted every signature. The per-signature set `done_assignments` is then cleared to
     /// save memory, since it has many entries in a large cluster.
     pub is_closed_whole: bool,
-    /// The reasons why signatures were missed.
+    /// The reasons why the cluster missed this duty for some or all of its validators, as reported by this node's duty engine.
     pub missed: BTreeSet<Reason>,
     /// The indices of the peers that sent a partial signature for this duty.
     pub signers: BTreeSet<u8>,
-    /// When the first signature of each peer arrived.
+    /// When each node's first partial signature for the duty arrived, in milliseconds from the start of the slot. Keyed by operator index,
+    /// and includes this node.
     pub signed_by: BTreeMap<u8, i64>,
     /// True if signatures may be missing through no fault of the peers: they had no time to sign, or this node was not running yet.
     pub are_peers_excused: bool,
     /// How many of the duty's signatures the chain has included.
     pub inclusion: Inclusion,
-    /// The first of the duty's validators that the engine reported. It is used to look up which of this node's signers was responsible for
-    /// the duty.
+    /// The public key of one validator that has this duty, whichever was recorded first. Used to look up whether this node's keystores or
+    /// one of its remote signers had to sign for the duty.
     pub first_key: Option<GroupKey>,
     /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
-    /// The node that first proposed the decided block in consensus, and the first available node in the leader rotation. The two differ if
-    /// a node led out of turn.
+    /// For a block proposal, a pair of nodes: the one whose turn it was to lead consensus, and the one that actually first proposed the
+    /// agreed block. They differ if another node took over as leader.
     pub lead: Option<Lead>,
     /// The consensus leader that originally chose the block. `None` if unknown, for example if this node saw only re-proposals. QBFT can
     /// force later leaders to re-propose a block.
     pub author: Option<PeerIndex>,
     /// Whether the ledger permitted this node to sign the block.
     pub is_permitted: bool,
-    /// True if this node was working and had a quorum when the duty ended, so that its view of the outcome is reliable. Set by the first
-    /// `review` after the duty ends. `None` before that, and always for attestations.
+    /// Whether this node's view of the duty's outcome is reliable. True if, when the duty ended, this node was working and had a quorum.
+    /// False otherwise, because the peers may have completed the duty without it.
+    ///
+    /// `None` until the end of the duty has been processed, and always for attestations.
     pub is_witnessed: Option<bool>,
     /// True if this node could not see the duty's outcome, because its beacon nodes were failing or it was cut off from its peers. The
     /// peers may have completed the duty without it.
     pub is_unobserved: bool,
 }
 
-/// A beacon node's work on a block. Times are in milliseconds from the start of the slot, as in [`Steps`].
+/// The timing and result of requesting a block proposal from one beacon node. Times are in milliseconds from the start of the slot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Build {
-    /// When the block was first requested from this beacon node.
+    /// When the block was first requested from this beacon node, in milliseconds from the start of the slot.
     pub requested_at: i64,
     /// When this beacon node first returned a block for the duty, in milliseconds from the start of the slot.
     pub built: Option<i64>,
@@ -163,7 +169,8 @@ impl Steps {
         }
     }
 
-    /// Returns how many of the expected signatures were published, excluding those known to be missing from the chain.
+    /// Returns how many of the duty's signed messages, such as attestations, were published. Excludes those that the chain is known not to
+    /// have included.
     pub(crate) fn succeeded(&self) -> usize {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
     }
@@ -210,20 +217,23 @@ pub enum Stall {
     Publication,
 }
 
-/// How many of a duty's published signatures the chain includes or has left out. The fate of the others is unknown.
+/// Counts how many of a duty's published messages, such as attestations, were included on the chain, and how many are overdue. A message
+/// whose outcome is not known is in neither count.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Inclusion {
-    /// How many signatures the chain includes.
+    /// How many of the duty's signed messages, such as attestations, have been found in blocks.
     pub included: usize,
     /// The slot of the first block that includes any of the signed messages, such as attestations, that were published for the duty.
     pub included_in: Option<Slot>,
-    /// How many signatures the chain should have included by now, but has not.
+    /// How many of the duty's published messages, such as attestations, should be in a block by now but are not.
     pub left_out: usize,
 }
 
 impl Inclusion {
-    /// Records the result of checking one more block, at slot `block`. `found` is the number of signatures newly found in that block.
-    /// `left_out` is the total number that should be on the chain by now but are not.
+    /// Records the result of searching the block at slot `block` for the duty's signed messages, such as attestations.
+    ///
+    /// `found` is the number newly found in that block, and is added to the count so far. `left_out` is the number that should be on the
+    /// chain by now but are not, and replaces the previous count.
     pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
         self.included += found;
         if found > 0 {

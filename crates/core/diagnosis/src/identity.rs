@@ -13,13 +13,14 @@ pub struct Identity {
     pub threshold: usize,
     /// How many validators there are.
     pub validators: usize,
-    /// This node's name among its peers.
+    /// This node's generated name, such as `iron-horse`. Unlike the nickname, it is derived from the node's peer ID.
     pub peer_name: String,
     /// This node's self-chosen nickname; may be empty.
     pub nickname: String,
-    /// The cluster's name in the node's fleet, or else the name in its lock; may be empty.
+    /// The cluster's display name; may be empty. If the operator runs nodes in several clusters as a fleet, this is the name given to the
+    /// cluster there. Otherwise it is the name in the cluster lock.
     pub cluster: String,
-    /// True if the node is part of a fleet, so that commands must specify its directory.
+    /// True if the node is part of a fleet: one operator's nodes in several clusters. Commands must then specify this node's directory.
     pub is_in_fleet: bool,
     /// The version of this program.
     pub version: String,

@@ -1,19 +1,19 @@
-//! Diagnoses a node: what it observes, what that costs, and what its operator should do next.
+//! Diagnoses a node: what is wrong, what it costs the validators, and what the operator should do next.
 //!
 //! The data passes through four stages:
 //!
-//! 1. `Observations`: the node, or the simulator, records what it sees of itself, its peers and its beacon nodes. They also determine the
-//!    node's `Readiness`, which is part of what it reports to its peers about its ability to sign.
+//! 1. `Observations`: the node, or the simulator, records what it sees of itself, its peers and its beacon nodes. These observations also
+//!    determine the node's `Readiness` to sign, which goes into its reports to peers.
 //! 2. `Facts`: a snapshot of the node and its cluster, taken from the observations.
 //! 3. `Verdict`: the overall diagnosis and its findings, which `diagnose` computes from the facts.
 //! 4. `NodeStatus`: the status served at `/status.json`, which includes the verdict. Commands, the dashboard and alerts display it.
 //!
-//! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. Commands, the dashboard
-//! and alerts only display findings, and make no assessments of their own. The same goes for `phalanx check`, whose [`probes`] are assessed
-//! here.
+//! A *finding* is a problem that loses money or puts it at risk. It has a cause, a consequence and one next step. Commands, the dashboard
+//! and alerts only display findings, and make no assessments of their own. The test results of `phalanx check` are also assessed in this
+//! crate, in [`probes`].
 //!
-//! **Never here:** a clock, a lock, a file or a socket. This lets the simulator test the diagnosis against the actual losses on its chain
-//! (`tests/it/situations.rs`).
+//! **Never here:** this crate must not use a clock, a mutex, a file or a socket. This lets the simulator test the diagnosis against the
+//! actual losses on its chain (`tests/it/situations.rs`).
 //!
 //! **Read next:** [`facts`], then [`diagnose`] and [`status`].
 

@@ -9,7 +9,7 @@ use cluster::words::count;
 use cluster::{Definition, GroupKey, shown_address};
 use eth::{Address, Version};
 
-/// Lido's deployment on one network.
+/// The addresses of Lido's two vault contracts on one network: one for withdrawals, and one for execution layer rewards.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Vaults {
     /// The network's name.
@@ -101,7 +101,8 @@ pub fn withdrawal_addresses(definition: &Definition) -> impl Iterator<Item = Add
     addresses.map(|addresses| addresses.withdrawal.address().unwrap_or_default())
 }
 
-/// Returns a warning not to deposit if any of these withdrawal addresses is a Lido vault.
+/// Returns a warning not to deposit if any of these withdrawal addresses is a Lido vault. Lido funds its own validators, and anyone else
+/// who deposits would not get the ETH back.
 pub fn deposit_warning(withdrawals: impl IntoIterator<Item = Address>) -> Option<&'static str> {
     withdrawals.into_iter().any(is_vault).then_some(
         "Never deposit or top up a validator that withdraws to a Lido vault: you would not get the ETH back. Lido funds its own \
@@ -139,11 +140,11 @@ pub fn fee_warnings(chain: Version, validators: impl IntoIterator<Item = (Addres
 /// Where one validator's stake and fees go now.
 #[derive(Clone, Copy, Debug)]
 pub struct Payout {
-    /// The validator.
+    /// The validator's public key.
     pub key: GroupKey,
     /// The validator's withdrawal address.
     pub withdrawal: Address,
-    /// The validator's current fee recipient, after all changes.
+    /// The fee recipient now in effect. It differs from the one in the cluster lock if the operators have changed it since.
     pub fee_recipient: Address,
 }
 

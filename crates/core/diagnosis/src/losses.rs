@@ -15,8 +15,8 @@ use crate::words::{Advice, seconds};
 /// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// How many epochs of reward history are needed before low rewards reliably reveal scattered attestation misses. From then on, this module
-/// leaves scattered misses to the rewards check, and reports only consecutive ones.
+/// How many epochs of reward history are needed before the low-rewards warning reliably detects scattered attestation misses. Until then,
+/// this module reports scattered misses itself. From then on, it reports only consecutive ones.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";
@@ -28,11 +28,12 @@ const UNPAID: &str = "which costs no rewards but weakens the network";
 /// - At least one miss in the latest `recent` slots.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// The kind of duty.
+    /// The kind of duty whose misses this rule counts.
     pub kind: DutyKind,
     /// The name of the lost duties, capitalised to start a sentence.
     pub what: &'static str,
-    /// What missing these duties costs, as the closing phrase of the finding's sentence, such as "along with their fees".
+    /// What it costs to miss this kind of duty, as a phrase that ends the warning to the operator. For example, "along with their fees"
+    /// follows "Payloads are being missed".
     pub(crate) cost: &'static str,
     lost: usize,
     of: usize,
@@ -99,7 +100,7 @@ pub static RULES: [Rule; 8] = [
 /// A kind of duty that is currently being missed, with the cause and the next step.
 #[derive(Debug)]
 pub struct Loss {
-    /// The reporting rule whose threshold of missed duties was reached.
+    /// The entry of `RULES` that triggered this report. It names the kind of duty, and how many recent misses count as a problem.
     pub rule: &'static Rule,
     pub(crate) advice: Advice,
 }
@@ -120,7 +121,8 @@ pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
     RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| assess(rule, facts, after))
 }
 
-/// Returns true if this duty was missed only because another one was. It is then reported with that other loss.
+/// Returns true if this aggregate or sync contribution was missed only because the attestation or sync committee message that it builds on
+/// failed. Only that first failure is reported to the operator.
 pub(crate) fn is_consequence(tally: &Tally) -> bool {
     matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
 }
@@ -143,13 +145,16 @@ fn assess(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
     Some(Loss { rule, advice: advice(explained.unwrap_or(&lost[0]), rule.kind) })
 }
 
-/// Returns true if more than a tenth of a slot's signatures failed. It is normal for the chain to omit one occasionally.
+/// Returns true if a duty counts as missed: more than a tenth of the validator signatures due in its slot were not published, or are known
+/// to be missing from the chain. Fewer are tolerated, because it is normal for the chain to omit one occasionally.
 pub fn is_missed(tally: &Tally) -> bool {
     10 * tally.succeeded < 9 * tally.expected
 }
 
-/// Returns why a duty was missed, if known. This covers messages that were never signed or published, and those that were published but not
-/// included on chain. The engine only reports a reason when the duty expires.
+/// Returns why a duty was missed. This covers messages that were never signed or published, and those that were published but not included
+/// on chain.
+///
+/// Returns `None` if the cause is not known yet. The duty engine reports its reason only once the duty has expired.
 pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
         _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),
@@ -159,7 +164,7 @@ pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     }
 }
 
-/// The cause of a missed duty, and the next step.
+/// Returns why the duty whose result is `tally` was missed, and what the operator should do about it.
 pub(crate) fn advice(tally: &Tally, kind: DutyKind) -> Advice {
     match tally.reason {
         _ if tally.is_in_outage => Advice::new(TOO_FEW_NODES, Step::CallOperators),

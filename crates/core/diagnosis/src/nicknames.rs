@@ -1,14 +1,15 @@
-//! Adds nicknames to a text that names operators by their numbers. Only a running node knows the nicknames, and operators count from zero,
-//! so a number alone is easily taken for the wrong person.
+//! Adds nicknames to text that refers to operators by number, such as "operator 2". Operator numbers start at 0, so a number alone is
+//! easily taken for the wrong person. Only a running node knows the nicknames.
 
 use crate::words::{capitalized, listed};
 
-/// Phrases that precede the number that an operator will have after a cluster change. Such a number does not refer to a current operator,
-/// so no nickname is added to it.
+/// Phrases that introduce an operator's future index in the description of a cluster change, as in "joins as operator 4". That index does
+/// not refer to a current operator, so no nickname is added to it.
 const BEFORE_A_FUTURE_NUMBER: [&str; 2] = ["becomes ", "joins as "];
 
-/// Expands each operator number in `text` to the operator's full name. `names` come from the status, such as `operator 2 (anna,
-/// iron-horse)`.
+/// Adds nicknames to the operators that `text` refers to by index. For example, `operator 2` becomes `operator 2 (anna, iron-horse)`.
+///
+/// `names[i]` is the full name of operator `i` in that form, with the operator's nickname and then the node's generated name.
 pub fn with_nicknames(text: &str, names: &[String]) -> String {
     let mut named = String::new();
     let mut rest = text;
@@ -48,12 +49,18 @@ pub fn nicknames_first(text: &str, names: &[String]) -> String {
     text
 }
 
-/// The name for a table that has a number column: the operator's nickname, or else its node's generated name.
+/// Extracts the nickname from a full name: `operator 2 (anna, iron-horse)` gives `anna`. Without a nickname, returns the node's generated
+/// name (`iron-horse`). Returns `None` if `name` is not in this form.
+///
+/// Anyone can pick any nickname, so use this only where the operator's number is shown too, such as in a table.
 pub fn short_name(name: &str) -> Option<&str> {
     parts(name).map(|(_, first, _)| first)
 }
 
-/// Splits `operator 2 (anna, iron-horse)`. A nickname contains no comma and no parenthesis.
+/// Splits `operator 2 (anna, iron-horse)` into `operator 2`, the nickname and the node's generated name. Without a nickname, the generated
+/// name comes second and the third part is `None`.
+///
+/// This relies on nicknames containing no comma and no parenthesis.
 fn parts(name: &str) -> Option<(&str, &str, Option<&str>)> {
     let (operator, names) = name.strip_suffix(')')?.split_once(" (")?;
     Some(match names.split_once(", ") {

@@ -1,5 +1,6 @@
-//! Assesses which nodes can sign the next duty. This one assessment determines the cluster's fault tolerance, the restart advice, and when
-//! an alert counts as resolved. Each node also tells its peers whether it can sign itself (docs/protocol/diagnosis.md).
+//! Assesses which nodes can sign the next duty. This one assessment determines the cluster's fault tolerance, whether it is safe to restart
+//! this node, and when an alert counts as resolved. Each node also reports its own ability to sign to its peers
+//! (docs/protocol/diagnosis.md).
 
 use wire::charon::Ability;
 
@@ -13,9 +14,10 @@ use crate::words::capitalized;
 /// in transit.
 const UNSIGNED_SLOTS: u64 = 3;
 
-/// The verdict on each node, plus cluster-wide totals.
+/// An assessment of whether each node in the cluster can sign the next duty. It also counts the nodes that can sign, are starting, or are
+/// reachable.
 pub(crate) struct Nodes {
-    /// The verdict on each node, in operator order.
+    /// Whether each node can sign the next duty, in operator order.
     pub(crate) all: Vec<NodeVerdict>,
     pub(crate) able: usize,
     pub(crate) starting: usize,

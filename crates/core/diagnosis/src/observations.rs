@@ -69,7 +69,7 @@ pub trait OwnSigners: Send + Sync {
     fn name_for(&self, key: &GroupKey) -> String;
     /// Returns the number of validators that these signers sign for.
     fn validator_count(&self) -> usize;
-    /// Returns true if any of these signers has this name.
+    /// Returns true if `name` is the display name of one of the node's signers, meaning its keystores or a remote signer.
     fn includes(&self, name: &str) -> bool;
     /// Returns true if some validator's key share is held only by the named signers.
     fn depends_on(&self, names: &BTreeSet<String>) -> bool;
@@ -94,9 +94,10 @@ pub struct Observations {
     pub liveness: Liveness,
     /// The round-trip time of the latest successful ping to each peer.
     pub pings: BTreeMap<PeerIndex, Duration>,
-    /// The single points of failure in this node's connections to its peers.
+    /// Weak points in this node's network paths: peers that it reaches only through one relay or other peer, and a suspected change of its
+    /// public IP address.
     pub ways: Ways,
-    /// The peers whose lock differs from this node's, where no lock switch explains the difference.
+    /// The peers whose cluster lock has differed from this node's for longer than it normally takes the nodes to switch to a new one.
     pub other_locks: BTreeSet<PeerIndex>,
     /// Whether the nodes use the fast protocol or Charon's protocol with each other. `None` until known.
     pub protocol: Option<ClusterProtocol>,
@@ -111,7 +112,8 @@ pub struct Observations {
     pub peerless_beacon_nodes: BTreeSet<usize>,
     /// The engine's latest summary of the cluster's beacon nodes, including their health and any chain split.
     pub beacon_overview: Option<Arc<Overview>>,
-    /// The things that otherwise healthy beacon nodes are currently failing to do, each with the beacon node's response.
+    /// The ongoing partial failures of otherwise healthy beacon nodes, such as rejecting builder registrations. Each maps to the beacon
+    /// node's response to the failed request.
     pub(crate) degradations: BTreeMap<Degradation, String>,
     /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
@@ -125,11 +127,13 @@ pub struct Observations {
 
     /// When a validator client last sent a request.
     pub client_seen_at: Time,
-    /// True if the validator API is enabled, so that a validator client may hold key shares that the node's own signers do not.
+    /// True if the node serves the validator API to an external validator client. That client may then sign with key shares that are not in
+    /// the node's keystores or remote signers.
     pub has_validator_api: bool,
     /// The keystores and remote signers that the node signs with directly, without an external validator client. `None` if there are none.
     pub signers: Option<Arc<dyn OwnSigners>>,
-    /// The number of this node's signers that have not yet made their first report of key shares.
+    /// The number of this node's signers that are still starting: its keystores are being decrypted, or a remote signer has not listed its
+    /// keys yet.
     pub starting_signers: usize,
     /// The names of the remote signers that have stopped responding.
     pub silent_signers: BTreeSet<String>,
@@ -146,9 +150,11 @@ pub struct Observations {
 
     /// Why slashable signatures are withheld, if they are.
     pub withheld: Option<Reason>,
-    /// The pending rollback check: what the node is waiting for before it trusts its ledger.
+    /// The progress of the startup check that asks peers what this node has signed, to detect a slashing DB that was rolled back to an
+    /// older state. `None` if no such check is pending.
     pub start_check: Option<StartCheck>,
-    /// Whether the latest write to the slashing ledger failed.
+    /// True if the slashing protection database is currently unusable, because a read or write failed. The next successful write clears
+    /// this.
     pub is_ledger_closed: bool,
     /// True while the node is still checking whether another client signs with its validators' keys.
     pub is_checking_for_doppelgangers: bool,
@@ -159,25 +165,31 @@ pub struct Observations {
     /// The reported faults that no missed duty would reveal, such as a second node running with this node's key. Each maps to the time at
     /// which it is no longer shown, which is `Time(i64::MAX)` for a fault that stays until it is reported as fixed.
     pub(crate) risks: BTreeMap<Risk, Time>,
-    /// The risks and beacon node degradations that have passed a check since startup. This is the evidence needed to resolve their alerts,
-    /// since a restarted node may simply not have noticed a problem yet.
+    /// The problems (risks and beacon node faults) that the node has checked for since startup, and found to be absent.
+    ///
+    /// This list is the evidence for resolving an alert from before a restart. It is not enough that the restarted node reports no problem,
+    /// because it may not have checked yet.
     pub(crate) ruled_out: Vec<Subject>,
 
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
     /// True if all peers, or this node's operator, have confirmed that the restored key shares are still the cluster's current ones.
     pub are_shares_confirmed: bool,
-    /// After a restore from a backup, the peers that have not confirmed that this node's key shares are still current. `Some` only if the
-    /// node cannot rely on its peers for that confirmation, and needs it from the operator.
+    /// After a restore from a backup, the peers that have yet to confirm that the cluster still uses the restored key shares. Each comes
+    /// with how its cluster lock compares with this node's.
+    ///
+    /// `None` if the node was not restored, if all peers or the operator have confirmed the shares, or if the shares are known to be
+    /// replaced.
     pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
-    /// True if more than f peers show that this node's key shares have been replaced.
+    /// True if this node's key shares have been replaced, judging by the peers that announce a cluster lock with different shares. Those
+    /// peers must outnumber the faulty nodes that the cluster tolerates.
     pub are_shares_replaced: bool,
     /// The last epoch in which this node's current key shares may sign, because a cluster change replaces them or removes this operator.
     /// `None` if the shares are not known to expire.
     pub last_epoch: Option<Epoch>,
-    /// The state of the key shares.
+    /// Whether this node's key shares are current or affected by a cluster change, with details such as when they expire.
     pub shares: SharesFacts,
-    /// Whether a backup has all of this node's key shares.
+    /// Whether the operator's latest `phalanx backup` is known to contain all of this node's key shares for the current cluster lock.
     pub has_backup: bool,
     /// Why the operator should make a backup now.
     pub backup_need: Option<BackupNeed>,
@@ -187,7 +199,8 @@ pub struct Observations {
     pub exposed_secrets: Option<Vec<String>>,
     /// The state of the validator client's proposer config.
     pub proposer_config: crate::facts::ProposerConfigState,
-    /// Describes what will happen to this node's old key shares. For display only.
+    /// A message about what will happen to the key shares that a cluster change has replaced, such as when they can be deleted. For display
+    /// only.
     pub old_shares: Option<String>,
     /// A message about the encrypted copy of this node's key shares that peers store. It lists those peers or, after a restore, shows the
     /// progress of fetching the copy. For display only.
@@ -209,11 +222,12 @@ pub struct Observations {
     pub attempts: Attempts,
     /// The latest slot whose attestations were missed, or may have been.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,
-    /// The assessment of recent attestation rewards, from the node's record of on-chain rewards.
+    /// Whether recent attestations show a lasting loss of rewards, and how large it is, based on what the chain paid.
     pub earning: Earning,
     /// The latest block proposal in the node's record of on-chain rewards.
     pub latest_booked_block: Option<BookedBlock>,
-    /// The latest payment that a still-trusted builder promised and failed to make, however long ago.
+    /// The latest payment that a builder promised in its bid but failed to make, however long ago. It is set only while the cluster's
+    /// builder list still accepts that builder's promises of payment.
     pub broken_trust: Option<BrokenTrust>,
     /// This node's builder configuration, and how it differs from its peers'.
     pub builders: BuilderStatus,
@@ -288,7 +302,8 @@ impl Observations {
         self.signers.as_ref().is_some_and(|signers| signers.has_share_of(key))
     }
 
-    /// Returns the requirements for earning under Gloas that this node's components are not known to meet.
+    /// Returns what may keep this node from earning rewards after the Gloas fork. Each entry is a requirement that a beacon node, signer or
+    /// other connected program has failed, or that could not be tested.
     pub fn gloas_gaps(&self) -> Vec<Gap> {
         let mut gaps = self.gloas.gaps(|position| {
             let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));

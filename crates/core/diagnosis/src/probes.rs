@@ -36,7 +36,8 @@ use crate::words::sentence;
 pub struct Probes {
     /// When the probes ran, in Unix seconds.
     pub now: u64,
-    /// The clock, the disk and the proxy.
+    /// The probe results for the host machine: clock synchronisation, the disk that holds the slashing protection database, and any proxy
+    /// set in the environment.
     pub machine: Machine,
     /// This node's beacon nodes.
     pub beacon_nodes: BeaconNodes,
@@ -44,7 +45,8 @@ pub struct Probes {
     pub builders: Builders,
     /// This node's P2P port.
     pub port: Port,
-    /// Whether the node belongs to a cluster. If it does, this also holds the results of the checks that need a cluster.
+    /// Whether the node has joined a cluster. If it has, this also holds the results of checking its cluster files, slashing protection
+    /// database, signers and peers.
     pub cluster: Cluster,
 }
 
@@ -120,10 +122,11 @@ impl Probes {
     }
 }
 
-/// Hides duplicate findings about Gloas readiness, by setting `is_symptom` on them. If both a `phalanx check` probe and the running node
-/// report a problem, the node's finding is kept.
+/// Hides duplicate findings about Gloas readiness, so that `phalanx check` lists each problem once. A finding is hidden by setting its
+/// `is_symptom` flag.
 ///
-/// The finding titled `gloas::SUMMARY` only counts the problems, so it is hidden too if any problem is listed.
+/// If both the command's own checks and the running node report a problem, the node's finding is kept. The finding that only gives the
+/// number of problems is hidden too, unless no problem is listed individually.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
@@ -138,7 +141,8 @@ fn mark_gloas_duplicates(findings: &mut [Finding]) {
     }
 }
 
-/// Assigns the findings to the `topic` row of `phalanx check`. Findings about Gloas stay in their own row.
+/// Groups these check results under `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers". Results about Gloas
+/// readiness stay under the Gloas topic.
 fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
     findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
 }

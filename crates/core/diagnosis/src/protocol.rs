@@ -1,10 +1,13 @@
-//! Describes which consensus protocol the cluster uses: Phalanx's fast protocol, or Charon's. Also identifies leaderless rounds: under the
-//! fast protocol, some duties have no leader in round 1.
+//! Describes, for the operator, which consensus protocol the cluster uses: Charon's QBFT, or Phalanx's faster variant of it (the *fast
+//! protocol*).
+//!
+//! Also determines whether a round has a leader. Under the fast protocol, round 1 of an attestation or payload attestation has none,
+//! because each node votes for its own value.
 
 use duty::{ClusterProtocol, Duty};
 use qbft::{PeerIndex, Round};
 
-/// Whether the cluster uses the fast protocol.
+/// Whether the cluster uses Phalanx's own, faster consensus protocol rather than Charon's. It does so only if every node supports it.
 pub fn is_fast(protocol: &ClusterProtocol) -> bool {
     protocol.old_peers.is_empty()
 }

@@ -18,11 +18,12 @@ pub enum Readiness {
     KeysMissing = 6,
     /// The beacon node has no peers.
     BeaconNodeAlone = 7,
-    /// The beacon node is far behind.
+    /// The beacon node's head is more than 320 slots behind.
     BeaconNodeFarBehind = 8,
-    /// Another node runs with this node's key and was started earlier.
+    /// A second instance of this node is running with the same P2P identity key, and was started before this one.
     RunsTwice = 9,
-    /// The slashing ledger may be outdated, because too few peers have confirmed it yet.
+    /// The slashing protection database may have been rolled back to an older state. At startup, the node checks for this by asking its
+    /// peers, and too few have responded so far.
     LedgerUnwitnessed = 10,
     /// The key shares of this node have expired after a change of the cluster.
     SharesExpired = 11,

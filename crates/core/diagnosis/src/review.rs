@@ -17,9 +17,10 @@ use crate::status::NodeState;
 /// A block built within this time never counts as slow, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
-/// How many slots this node must observe, starting at a duty's slot, to know the duty's outcome. It needs a working view of the chain or
-/// its peers throughout. The node looks for the duty in the next two blocks, and needs two more slots to detect that its beacon nodes have
-/// failed.
+/// For how many slots, starting at a duty's slot, the node watches for the duty's outcome. If it loses the beacon nodes or peers that it
+/// needs for that during this time, the outcome counts as unknown.
+///
+/// It takes two slots to see whether the duty was included on chain, and two more to notice that the beacon nodes have failed.
 const OBSERVED_SLOTS: u64 = 4;
 
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
@@ -53,8 +54,8 @@ impl Review<'_> {
         self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
     }
 
-    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. A node can stop responding before
-    /// it disconnects, and may still be starting after it reconnects.
+    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. This happens when a connected node
+    /// has stopped responding, or is still starting.
     ///
     /// Outages with too few connections are recorded separately, by `Observations::set_connected`.
     fn note_outage(&mut self) {
@@ -67,8 +68,8 @@ impl Review<'_> {
         }
     }
 
-    /// Marks the recent duties whose outcome this node could not observe. The peers may have published a duty without this node. So a duty
-    /// counts as missed only if this node would have noticed the peers publishing it.
+    /// Sets `is_unobserved` on recent duties if this node cannot see their outcome, for example because its beacon nodes are failing. Peers
+    /// may have completed such a duty without this node, so it counts as unknown instead of missed.
     fn note_unobserved_duties(&mut self) {
         let own = &self.facts.nodes[self.facts.me];
         let sees_chain = !self.facts.readiness.blames_beacon_node()
@@ -204,8 +205,8 @@ impl Review<'_> {
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
     }
 
-    /// Records whether the cluster completed or missed each recent duty. Attestations are excluded, because `losses` and `rewards` assess
-    /// them by their rate of misses.
+    /// Records whether the cluster completed or missed each recent duty, except attestations. Those are reported only when they are missed
+    /// repeatedly, by the `losses` and `rewards` modules.
     ///
     /// This runs in every slot and updates earlier results, because a published message may still be left out of the chain.
     fn assess_cluster(&mut self) {
@@ -225,7 +226,10 @@ impl Review<'_> {
         }
     }
 
-    /// Returns why a duty was missed. `None` if the peers may have performed it, or if another finding has already reported the cause.
+    /// Returns why a duty was missed, if this node is certain of the miss.
+    ///
+    /// Returns `None` if the other nodes may have completed the duty without this node seeing it. Also returns `None` if the cause is
+    /// reported separately, such as a cluster outage.
     fn certain_miss(&self, kind: DutyKind, tally: &Tally) -> Option<Miss> {
         let steps = self.observed.history.duties.get(&Duty::new(tally.slot, kind))?;
         if steps.is_witnessed != Some(true) || tally.is_unknown || tally.is_in_outage || is_consequence(tally)
@@ -249,8 +253,8 @@ impl Review<'_> {
         }
     }
 
-    /// Updates the recorded result of the latest block proposal to match the chain, which is authoritative on whether a block was missed.
-    /// The chain's result comes from the node's rewards accounting.
+    /// Corrects the success or failure recorded in `attempts` for the cluster's latest block proposal. Whether the block is on chain is
+    /// taken from the node's reward history, which overrides what the node saw during the slot.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;
@@ -283,10 +287,11 @@ impl Review<'_> {
         });
     }
 
-    /// Clears a peer's past failures to sign (`Fault::Unsigned`) once the peer reports that it has fixed the cause. Only failures up to the
-    /// slot in its report are cleared.
+    /// Stops reporting a peer's missing partial signatures (`Fault::Unsigned`) once that peer says that it has fixed the cause. Only
+    /// failures up to the slot in its report are cleared.
     ///
-    /// A peer cannot clear any other kind of fault, or it could hide that it diverted a block's fees.
+    /// Other faults are never cleared on the peer's word. Otherwise a dishonest peer could hide, for example, that it sent a block's fees
+    /// to the wrong address.
     fn follow_peers(&mut self) {
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {
@@ -308,8 +313,8 @@ fn is_over(duty: Duty, now: Time, spec: &Spec) -> bool {
     now.0 >= spec.slot_start_ns(duty.slot).saturating_add(half_slots * spec.slot_duration_ns() / 2)
 }
 
-/// Returns the offset into the slot after which a block is late. A block needs about the last quarter of the time until the attestation
-/// deadline to reach the attesters.
+/// Returns how many milliseconds into `slot` a published block starts to count as late. This is three quarters of the attestation deadline,
+/// such as 3 s of 4 s. The block needs about the remaining quarter to reach the attesters.
 fn late_from_ms(slot: Slot, spec: &Spec) -> i64 {
     spec.attestation_due_ns(slot) / 1_000_000 * 3 / 4
 }

@@ -17,30 +17,31 @@ const WHOLE: i64 = 1_000;
 /// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// The excess loss above which rewards are reported as low, in thousandths of an attestation's reward. The excess is the loss beyond the
-/// normal rate (`USUAL_LOSS`), summed since the losses began.
+/// Rewards are reported as low once the accumulated loss exceeds this value, which equals the reward for four attestations.
 ///
-/// The two worst epochs are not counted, because one incident can span two epochs, whatever the number of validators. For example, a single
-/// validator needs five missed attestations. Each adds an excess of 1,700, and three of them count.
+/// The loss is summed since the rewards dropped, and only the part above the normal loss (`USUAL_LOSS`) counts. The two worst epochs are
+/// left out, so that a single incident, which can span two epochs, is not reported. With one validator, it takes at least five missed
+/// attestations.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// Low rewards count as recovered only after a run of good epochs that is this many times the usual gap between poor epochs. For example,
-/// if every fifth epoch was poor, recovery takes 15 good epochs in a row. This keeps a gap between bursts of losses from looking like a
+/// Sets how many good epochs in a row it takes to clear a low-rewards warning, as a multiple of the average interval between poor epochs.
+/// For example, if every fifth epoch was poor, it takes 15 good ones. This keeps a pause between bursts of losses from looking like a
 /// recovery.
 ///
-/// The recovery score must also reach `RECOVERY`.
+/// `RECOVERY` sets a second condition for clearing the warning.
 const GAP_FACTOR: usize = 3;
 
-/// The recovery score (`Stretch::spared`) that is needed before low rewards count as recovered, in thousandths of an attestation's reward.
+/// The recovery score that is needed to clear a low-rewards warning, in thousandths of an attestation's reward.
 ///
-/// Each attestation changes the score by `average - 3 * loss`. Here `loss` is its own loss, and `average` is the mean loss since the
-/// rewards dropped. So the score rises only while losses are below a third of that mean.
+/// The score rises while the losses are below a third of their average since the rewards dropped. Higher losses reduce it, but never below
+/// zero.
 ///
-/// Recovery also needs enough good epochs in a row: see `GAP_FACTOR`.
+/// Clearing the warning also takes enough good epochs in a row (see `GAP_FACTOR`).
 const RECOVERY: i64 = 10 * WHOLE;
 
-/// The most attestations that one epoch counts as when reward losses are summed, however many validators attested. Attestations in the same
-/// slot succeed or fail together, so an epoch has at most 32 independent samples.
+/// When reward losses are summed, one epoch counts as at most this many attestations, however many validators attested.
+///
+/// Attestations in the same slot succeed or fail together. So an epoch of 32 slots provides at most 32 independent samples.
 const MOST_DUTIES: i64 = 32;
 
 /// The attestation rewards that the chain paid in one epoch.
@@ -48,7 +49,7 @@ const MOST_DUTIES: i64 = 32;
 pub struct EpochRewards {
     /// The epoch.
     pub epoch: Epoch,
-    /// The number of attestations.
+    /// The number of attestations due from the cluster's unslashed validators, whether or not the chain included them.
     pub attestations: i64,
     /// The reward that the attestations would have earned without any loss.
     pub possible_gwei: i64,
@@ -57,7 +58,7 @@ pub struct EpochRewards {
 }
 
 impl EpochRewards {
-    /// Returns the average loss per attestation, in thousandths of its reward.
+    /// Returns the average loss per attestation, in thousandths of the ideal reward. Penalties can take it above 1,000.
     fn loss(&self) -> i64 {
         (self.lost_gwei.saturating_mul(WHOLE) / self.possible_gwei.max(1)).clamp(0, 2 * WHOLE)
     }
@@ -66,19 +67,24 @@ impl EpochRewards {
 /// An assessment of recent attestation rewards, based on the node's record of what the chain paid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Earning {
-    /// The number of epochs that were assessed.
+    /// The number of epochs whose attestation rewards were checked for losses. Epochs with no attestations due or no possible reward do not
+    /// count.
     pub epochs: usize,
-    /// Set while the attestations keep earning too little.
+    /// Set while attestation rewards are persistently low: the losses beyond the normal rate (`USUAL_LOSS`) have added up to more than
+    /// `POOR_EXCESS`, and rewards have not recovered yet.
     pub shortfall: Option<Shortfall>,
-    /// Like `shortfall`, but assumes that an outage in the latest epochs is over, and counts it as a single lost epoch. The reward data
-    /// lags, so `shortfall` would treat an outage that has just ended as ongoing.
+    /// Like `shortfall`, but for use when the validators have just resumed attesting after an outage. Reward data lags by a few epochs, so
+    /// `shortfall` still treats that outage as ongoing.
+    ///
+    /// Here the whole outage counts as a single lost epoch, because outages have their own alert.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
-/// A lasting loss of rewards.
+/// An ongoing loss of attestation rewards that is large enough to warn the operator about. The threshold is an accumulated loss
+/// (`POOR_EXCESS`), not a length of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
-    /// The number of attestations since the rewards started to fall short.
+    /// The number of attestations, both good and poor, since the reward losses rose above the normal rate.
     pub attestations: u64,
     /// The percentage of the rewards that was lost, capped at 100 even if penalties exceed that.
     pub lost_percent: i64,
@@ -92,10 +98,10 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The loss beyond the normal rate (`USUAL_LOSS`) in each of the two worst epochs since the losses began, smaller first. In thousandths
-    /// of an attestation's reward.
+    /// The two largest single-epoch losses since the rewards dropped, smaller first. Each is the amount above the normal loss, in
+    /// thousandths of an attestation's reward.
     ///
-    /// These two epochs do not count towards reporting low rewards, because a single incident can span two epochs.
+    /// These two epochs are ignored when deciding whether to warn of low rewards, because a single incident can span two epochs.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,
@@ -135,7 +141,8 @@ impl Stretch {
 }
 
 impl Earning {
-    /// Assesses the rewards of `epochs`, which must be ordered oldest first.
+    /// Checks whether the attestation rewards in `epochs` are persistently below normal. If they are, the result's `shortfall` gives the
+    /// loss. `epochs` must be ordered oldest first.
     pub fn of(epochs: &[EpochRewards]) -> Earning {
         let paid: Vec<_> = epochs.iter().filter(|it| it.attestations > 0 && it.possible_gwei > 0).collect();
         Earning {

@@ -1,5 +1,5 @@
-//! Faults that do not show up as a missed duty. The part of the node that encounters such a fault reports it, because nothing else would
-//! reveal it.
+//! Faults that do not show up as a missed duty, such as a second node running with this node's key, or an unwritable file. The code that
+//! encounters such a fault must record it in `Observations`, or the operator would never be warned.
 
 /// Free disk space below this many bytes causes a warning. The ledger and the recordings need a few hundred megabytes.
 pub const LITTLE_SPACE: u64 = 2 << 30;
@@ -9,7 +9,7 @@ pub const TOO_LITTLE_SPACE: u64 = 200 << 20;
 /// Something that an otherwise healthy beacon node fails to do. Beacon nodes are identified by their index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Degradation {
-    /// The beacon node has not acknowledged the fee recipients or the proposer preferences.
+    /// The beacon node with this index has not acknowledged the fee recipients or the proposer preferences.
     FeeRecipients(usize),
     /// No beacon node has accepted the builder registrations.
     Registrations,
@@ -19,8 +19,9 @@ pub enum Degradation {
     Liveness,
 }
 
-/// An ongoing risk that no missed duty would reveal, ordered costliest first. Peers, signers and alert receivers are identified by their
-/// index.
+/// An ongoing problem that needs its own report, because it would not show up as missed duties. The variants are ordered costliest first.
+///
+/// A `usize` field is a peer's index in the cluster, or an index into the configured list of remote signers or alert receivers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Risk {
     /// The doppelganger check found another client attesting with the validators' full, unsplit keys.
@@ -36,9 +37,10 @@ pub enum Risk {
     WrongSignatures(usize),
     /// The file of fee recipient changes cannot be read, or contains an invalid change.
     FeeChangeIgnored,
-    /// The keymanager is missing keystores that the node is trying to import into it.
+    /// The node failed to import its keystores into the validator client or remote signer at `--switch-keymanager-address`, through the
+    /// keymanager API. That program cannot sign with the key shares until it has them.
     Keymanager,
-    /// This remote signer does not list its keys.
+    /// A remote signer failed a request to list its keys, so it may be unable to sign. Holds the signer's index in `--web3signer-url`.
     RemoteSigner(usize),
     /// The node cannot write or read this file.
     Unstored(StoredFile),
@@ -51,10 +53,10 @@ pub enum Risk {
 pub enum StoredFile {
     /// The record of the slashed validators that made the node stop signing for all validators (the slashing brake).
     Brake,
-    /// The file that records what the peers have signed. It is written every epoch, so a failure to write it also reveals an unwritable
-    /// data directory.
+    /// The file that records the highest attestation epochs and block slot that each peer has signed for each validator. It is written
+    /// every epoch, so these writes double as a regular check that the data directory is writable.
     Watermarks,
-    /// The suggested changes, and the operators' responses to them.
+    /// The file of suggested cluster changes, and the operators' responses to them.
     Suggestions,
     /// The file of fee recipient changes that override the addresses in the cluster lock.
     FeeRecipients,

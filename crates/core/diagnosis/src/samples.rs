@@ -45,7 +45,8 @@ pub fn healthy(nodes: usize) -> Facts {
     }
 }
 
-/// Marks `nodes` as just restarted and still waiting to sign, as seen by node 0.
+/// Changes the sample `facts` so that the nodes with the indices in `nodes` have just restarted, and are not signing yet because of their
+/// startup checks. The sample describes the cluster from node 0's point of view.
 pub fn restart(facts: &mut Facts, nodes: &[usize]) {
     for position in nodes {
         let node = &mut facts.nodes[*position];
@@ -59,12 +60,14 @@ pub fn restart(facts: &mut Facts, nodes: &[usize]) {
     }
 }
 
-/// Returns the tally of a duty with one expected signature.
+/// Returns a sample result for a duty in `slot` that needed one validator signature. Pass 1 for `succeeded` if that signature was
+/// published, and 0 if it was missed.
 pub fn tally(slot: u64, succeeded: usize) -> Tally {
     Tally { slot: Slot(slot), succeeded, expected: 1, ..Tally::default() }
 }
 
-/// Adds `fault` as a failure of the block proposal in slot 9.
+/// Adds a failed block proposal to the test data `facts`, with `fault` as its cause. The failure is attributed to the whole cluster, and
+/// always uses slot 9.
 pub fn fail(facts: &mut Facts, fault: Fault) {
     let work = Work::Duty(duty::DutyKind::Proposer);
     facts.failures.push(Failure {
@@ -82,8 +85,11 @@ pub fn name(node: PeerIndex) -> String {
     char::from(b'a' + node.0).to_string()
 }
 
-/// Returns a cluster with one beacon node per node. Each string holds the consensus and execution client codes, such as `LHGE`. A node with
-/// an empty string sends no report.
+/// Returns a sample cluster with one beacon node for each string in `nodes`. A string is two client codes: `LHGE` means Lighthouse (`LH`)
+/// with Geth (`GE`). An empty string stands for a node that has sent no beacon node report.
+///
+/// If `two_clients` is true, each node requires two different consensus clients and two different execution clients to agree before it
+/// attests.
 pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
     let report = |letters: &&str| {
         let &[a, b, c, d] = letters.as_bytes() else { return None };
@@ -101,7 +107,8 @@ pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
     Overview { exposure: Exposure::of(&reports, qbft::quorum(nodes.len())), reports, ..Overview::default() }
 }
 
-/// Returns a chain split between three Lighthouse nodes and one Teku node, as seen by node 0, whose beacon node is behind.
+/// Returns a sample overview of a four-node cluster whose beacon nodes are split across two chains: three Lighthouse nodes on one, and a
+/// Teku node on the other. The overview is node 0's, and its own beacon node is 10 slots behind.
 pub fn degraded() -> Overview {
     let mut overview = cluster(&["LHGE", "LHNM", "LHBU", "TKRH"], false);
     let side = |root: u8, nodes: &[u8]| {

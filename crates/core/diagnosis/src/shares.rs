@@ -1,4 +1,5 @@
-//! Describes each state of the key shares, with its next step. The status, the log and the alerts all use these messages.
+//! Messages for the operator about key shares that are expiring or have been replaced, with advice on what to do. The status, the log and
+//! the alerts all use these messages.
 
 use cluster::utc_time;
 use eth::Epoch;
@@ -17,39 +18,41 @@ const RESTORE: &str = "stop this node, move its data directory aside, and run `p
 const BE_REPLACED: &str =
     "If you have no such backup, ask the other operators to run `phalanx suggest replace-operator` for you";
 
-/// The state of the node's key shares, and the facts that determine the operator's next step.
+/// Whether this node's key shares are current or affected by a cluster change. Also holds the details needed to tell the operator what to
+/// do, such as when the shares expire.
 #[derive(Clone, Debug, Default)]
 pub struct SharesFacts {
     /// Whether the key shares are current, or are affected by a cluster change.
     pub state: SharesState,
     /// When the key shares' last valid epoch ends, in Unix seconds.
     pub end_s: u64,
-    /// Where the operator should put a copy of the new cluster lock, taken from another operator, if this node did not get that lock
-    /// itself.
+    /// The file path to show in advice, for when this node missed the new cluster lock at the end of a key ceremony. The operator should
+    /// copy another operator's lock to this path.
     pub finished_lock: String,
-    /// For how many seconds the node has been trying to fetch its current key shares from peers, which store an encrypted copy. A restored
-    /// node needs them if the cluster has reshared since the backup.
+    /// For how many seconds a node restored from a backup has been trying to fetch its current key shares from peers, which store an
+    /// encrypted copy. It needs them if the cluster has reshared since the backup. It starts trying at startup, so this equals its uptime.
     ///
-    /// Fetching begins at startup, so this is the node's uptime. `None` unless the node was restored from a backup that has the secret to
-    /// decrypt the copy.
+    /// `None` if the node was not restored, or if its backup lacks the secret that decrypts the copy.
     pub fetching_for_s: Option<u64>,
-    /// Whether this operator has ever abandoned a ceremony.
+    /// Whether this operator has ever cancelled a cluster change's key ceremony. Set only while `state` is `Behind`. The cluster may then
+    /// still use the old key shares, so the advice also explains how to keep signing with them.
     pub has_abandoned: bool,
-    /// Set if the node could not start with its next lock.
+    /// Set if the node failed to start with the new cluster lock that a cluster change produced.
     pub next_lock_failure: Option<NextLockFailure>,
 }
 
 /// A failure to read or verify the cluster lock that the node should switch to.
 #[derive(Clone, Debug)]
 pub struct NextLockFailure {
-    /// Why the lock could not be read or verified.
+    /// Why the node could not read or verify the new cluster lock that it should switch to after a cluster change.
     pub error: String,
-    /// The directory that holds the new lock.
+    /// The directory of the cluster lock that the node failed to switch to after a cluster change.
     pub directory: String,
 }
 
 impl NextLockFailure {
-    /// Describes the failure, and how the operator can fix it.
+    /// Returns a message saying that the node could not start with the new cluster lock, and advising the operator to copy that file from
+    /// another operator.
     pub fn advice(&self) -> Advice {
         let NextLockFailure { error, directory } = self;
         Advice::new(
@@ -66,19 +69,21 @@ impl NextLockFailure {
 /// A message for the operator about the state of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharesMessage {
-    /// What has happened to the key shares, when they expire, and what the operator should do.
+    /// The message text: why this node's key shares are going out of use, such as a cluster change, and what the operator should do. If the
+    /// shares have a last epoch in which they may sign, the text names it.
     pub advice: Advice,
-    /// How urgently the operator must act. Applies only until the key shares expire. After that, the node reports itself as not ready
-    /// instead.
+    /// How urgently the operator must act on this message. Applies only while the key shares may still sign. Once they have expired, the
+    /// node reports itself as not ready instead.
     pub urgency: Urgency,
 }
 
-/// How urgent a [`SharesMessage`] is.
+/// Whether the operator must act on a message about the node's key shares ([`SharesMessage`]), to keep the node from stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     /// The node needs no action from the operator.
     None,
-    /// The node will stop signing when its key shares expire. The operator probably planned that, but has to be ready for it.
+    /// A cluster change has set a last epoch for this node's key shares, and the node will stop signing after it. The operator probably
+    /// planned this, but has to start a node with the new cluster lock.
     Reminder,
     /// The node will stop unless the operator acts.
     Alarm,
@@ -99,7 +104,8 @@ impl SharesFacts {
         can_switch && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
-    /// Returns the message for the operator, or `None` if the key shares are current.
+    /// Returns a message that tells the operator why this node's key shares are expiring or outdated, and what to do. Returns `None` if no
+    /// cluster change affects them.
     pub fn message(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesMessage> {
         let mut cause = self.cause(now, name)?;
         let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.fix(now)) {

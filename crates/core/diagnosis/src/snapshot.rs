@@ -21,7 +21,8 @@ use crate::status::{
 };
 use crate::verdict::diagnose;
 
-/// A signature is late if it trails the others by more than one twelfth of a slot, which is one second on mainnet.
+/// An operator's partial signature counts as late if it arrives more than 1/`LATE_PART` of a slot after the median of all operators'
+/// signatures for that duty. That is one second on mainnet.
 const LATE_PART: u64 = 12;
 
 const LEFT_OUT: &str = "Published but not included on chain. If it was published late, check its timeline and look for slow operators. Otherwise check \

@@ -52,17 +52,18 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "former_shares")]
     pub old_shares: Option<String>,
-    /// A message about the encrypted copy of this node's key shares that peers store. It lists those peers or, after a restore, shows the
-    /// progress of fetching the copy.
+    /// A status message about key share recovery, for which peers store an encrypted copy of this node's key shares. It normally lists
+    /// those peers. After a restore from a backup, it shows the progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The latest builder that failed to make the full payment that its bid promised. Set only while the cluster's builder list still
-    /// trusts that builder's promised payments.
+    /// The name of the latest builder that paid less than its bid promised. Set only while the cluster is still configured to accept that
+    /// builder's bids on trust, without a guaranteed payment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
     /// All nodes, including this one, in operator order.
     pub peers: Vec<Peer>,
-    /// The protocol that the cluster uses. `None` until a peer has connected and revealed which protocols it supports.
+    /// The consensus protocol that the nodes use with each other: Charon's, or Phalanx's faster one. `None` until a peer has connected and
+    /// revealed which of them it supports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
     /// The cluster's beacon nodes. `None` during the node's first slot.
@@ -81,7 +82,8 @@ impl NodeStatus {
         self.verdict.is_working.unwrap_or(self.ready.is_ready)
     }
 
-    /// Returns all operators with their nicknames. Empty if the node runs 0.1.0.
+    /// Returns the display names of all operators, including their nicknames, in operator order. Empty if the status comes from Phalanx
+    /// 0.1.0, which does not report these names.
     pub fn operators(&self) -> Vec<String> {
         self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
     }
@@ -130,7 +132,7 @@ pub struct Ready {
     pub text: String,
 }
 
-/// A validator on the chain.
+/// The index, status and balance of one of the cluster's validators, as reported by a beacon node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Validator {
@@ -150,7 +152,7 @@ pub struct Validator {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Change {
-    /// The short ID that commands accept for this suggestion.
+    /// The short ID of this suggested cluster change, as passed to commands such as `phalanx approve`.
     pub id: String,
     /// The kind of change.
     pub kind: ChangeKind,
@@ -164,9 +166,12 @@ pub struct Change {
     pub author: String,
     /// The progress of the suggested change, as a phrase to display after `title`.
     pub state: String,
-    /// What the suggestion is waiting for, in machine-readable form.
+    /// What this suggested cluster change is waiting for, such as more approvals, in machine-readable form.
     pub stage: ChangeStage,
-    /// Whether the change is in progress and requires each node to restart.
+    /// Whether the nodes have to restart for this change. True only if both of these hold:
+    ///
+    /// - The change replaces the cluster lock.
+    /// - It has enough approvals, and is now in progress or complete.
     pub restarts_nodes: bool,
     /// Whether the suggested cluster change is over: it was applied, withdrawn or declined, or it failed, expired or was superseded by
     /// another change.
@@ -175,7 +180,7 @@ pub struct Change {
     pub waits_for_me: bool,
     /// The operators that have approved.
     pub approved: Vec<String>,
-    /// The operators that have not responded.
+    /// The operators that have neither approved nor declined this suggested change.
     pub missing: Vec<String>,
     /// When the suggestion expires, in Unix seconds.
     pub expires_s: u64,
@@ -187,9 +192,11 @@ pub struct Change {
 pub enum ChangeStage {
     /// The suggestion needs more approvals.
     Approvals,
-    /// The operators have approved an exit, and the operator who suggested it has yet to collect the files with the signed exits.
+    /// The operators have approved pre-signing voluntary exits. The operator who requested them has yet to save the signed exits as files,
+    /// by running `phalanx suggest exit-files` again.
     Collection,
-    /// The suggestion is not waiting for anyone, or the node runs release 0.6.0 or earlier, which does not report the stage.
+    /// The suggested change is at any other stage, such as being applied or closed. Also the default if the stage is unknown, as with
+    /// Phalanx 0.6.0 and earlier, which do not report it.
     #[default]
     #[serde(other)]
     Other,
@@ -211,7 +218,8 @@ pub struct Peer {
     pub is_me: bool,
     /// Whether the reporting node is connected to the peer.
     pub is_connected: bool,
-    /// Whether the peer still runs the previous lock, and is waiting for its turn to switch to this node's lock.
+    /// True if this node already runs a new cluster lock, and the peer has that lock ready but still runs the previous one. The nodes
+    /// restart one at a time to make this switch, and the peer is waiting for its turn.
     pub is_switching: bool,
     /// The number of recent duties that the peer signed.
     pub signed: usize,
@@ -243,11 +251,11 @@ pub struct Peer {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
-    /// Either `fast` or `charon`.
+    /// `fast` for Phalanx's own consensus protocol, or `charon` for the slower one that is compatible with Obol's Charon client.
     pub name: String,
     /// The nodes that support only Charon's protocol.
     pub old_peers: Vec<String>,
-    /// The nodes whose validator clients sign only full blocks.
+    /// The nodes that need unblinded blocks, because their validator clients cannot sign blinded ones.
     pub full_block_nodes: Vec<String>,
     /// A human-readable description of the node-to-node protocol in use (fast or Charon's), with advice.
     pub lines: Vec<String>,
@@ -259,11 +267,11 @@ pub struct Protocol {
 pub struct BeaconNodes {
     /// This node's beacon nodes, in the configured order.
     pub own: Vec<OwnBeaconNode>,
-    /// The clients of each operator.
+    /// The consensus and execution clients that each operator runs.
     pub operators: Vec<OperatorClients>,
     /// Sentences that describe which nodes are on each side of a chain split. Empty if there is no split.
     pub split: Vec<String>,
-    /// The cluster's exposure to a bug in a single consensus or execution client.
+    /// The worst harm that a bug in a single consensus or execution client could do to the cluster, with advice for the operator.
     pub exposure: Exposure,
 }
 
@@ -277,7 +285,8 @@ pub struct OwnBeaconNode {
     pub role: String,
     /// The names of the consensus client and the execution client.
     pub clients: String,
-    /// The beacon node's condition, as named in the metrics.
+    /// The beacon node's health, under the same name as in the metrics: `healthy`, `idle`, `syncing`, `behind`, `unreliable`,
+    /// `no_execution`, `other_fork` or `down`.
     pub condition: String,
     /// A human-readable description of the condition.
     pub text: String,
@@ -291,7 +300,8 @@ pub struct OwnBeaconNode {
     /// The beacon node's response time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<i64>,
-    /// The slot of the last block requested from the beacon node, if it was built successfully.
+    /// The slot of the most recent block request to this beacon node. `None` if that request failed, even if an earlier one succeeded, or
+    /// if there has been none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub built_slot: Option<Slot>,
     /// A one-line summary of the beacon node without its name, for `phalanx status` and `phalanx check`.
@@ -304,7 +314,8 @@ pub struct OwnBeaconNode {
 pub struct OperatorClients {
     /// The operator's name.
     pub name: String,
-    /// One entry for each of the operator's beacon nodes. Empty until the operator's node has sent a report.
+    /// A description of each of the operator's beacon nodes: its consensus and execution clients, plus its role and any problem unless it
+    /// is a healthy main beacon node. Empty until the operator's node has reported them.
     pub clients: Vec<String>,
 }
 
@@ -312,9 +323,11 @@ pub struct OperatorClients {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Exposure {
-    /// The worst that a bug in one of the known clients can do.
+    /// The worst effect that a bug in a single consensus or execution client could have on the cluster. Considers only the clients that the
+    /// operators' nodes have reported.
     pub harm: Harm,
-    /// The operators whose clients are not all known.
+    /// The operators whose nodes have not reported all the consensus and execution clients that they use. If there are any, `harm` may
+    /// understate the risk.
     pub unknown: Vec<String>,
     /// True if a node cannot attest because it enforces the two-client rule, and the cluster has no second client. That rule requires two
     /// different consensus clients and two different execution clients to agree on the checkpoints.
@@ -327,7 +340,7 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
-    /// The cluster keeps working.
+    /// The cluster keeps working despite a bug in any single consensus or execution client.
     Nothing,
     /// A bug in a single consensus or execution client can stop the cluster.
     Stop,
@@ -360,7 +373,7 @@ pub struct Outlook {
     pub lines: Vec<String>,
 }
 
-/// What the restart of one node does to the cluster.
+/// Whether the cluster can keep signing while one node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restart {
@@ -368,8 +381,9 @@ pub enum Restart {
     Survived,
     /// Restarting this node always stops the cluster, even if all other nodes are online. The best time to restart is between two duties.
     AlwaysStops,
-    /// Restarting this node now would stop the cluster, because other nodes are missing. Unknown values from other releases are read as
-    /// this variant.
+    /// Restarting this node now would stop the cluster, because too many other nodes are offline or not signing.
+    ///
+    /// Also the fallback when deserializing a variant name that this Phalanx release does not know.
     #[serde(other)]
     Stops,
 }
@@ -384,22 +398,24 @@ pub struct DutyStatus {
     pub kind: String,
     /// The duty's outcome so far.
     pub outcome: Outcome,
-    /// When the beacon node returned the data to agree on.
+    /// When the beacon node returned the data for the cluster to agree on, in milliseconds from the start of the duty's slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fetched: Option<i64>,
-    /// When the cluster reached consensus.
+    /// When the cluster reached consensus on the data to sign, in milliseconds from the start of the duty's slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decided: Option<i64>,
     /// The round in which the cluster reached consensus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round: Option<u64>,
-    /// When this node signed.
+    /// When this node produced its first partial signature for the duty, in milliseconds from the start of the duty's slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signed: Option<i64>,
-    /// When enough nodes had signed.
+    /// When this node first combined a threshold of partial signatures into a full signature, in milliseconds from the start of the duty's
+    /// slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub complete: Option<i64>,
-    /// When a beacon node accepted the signed message, or showed that peers had published it.
+    /// When a beacon node accepted the signed message, or showed that peers had published it. In milliseconds from the start of the duty's
+    /// slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub published: Option<i64>,
     /// The number of validator signatures that the duty requires.
@@ -413,14 +429,14 @@ pub struct DutyStatus {
     pub signers: BTreeSet<u8>,
     /// When each node's first partial signature arrived, in milliseconds from the start of the duty's slot. Keyed by operator index.
     pub signed_by: BTreeMap<u8, i64>,
-    /// How many signatures the chain includes.
+    /// How many of the duty's signed messages, such as attestations, have been found in blocks.
     pub included: Option<usize>,
     /// The slot of the first block that includes any of the duty's signatures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub included_in: Option<Slot>,
     /// The number of published signatures that the chain should have included by now, but has not.
     pub left_out: Option<usize>,
-    /// What to do if published signatures were not included on chain.
+    /// Help text for the operator, for when the duty's messages were published but not included in a block.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "left_out_remedy")]
     pub left_out_help: Option<String>,
@@ -433,7 +449,8 @@ pub struct DutyStatus {
     /// The consensus leader's node name, if the duty was missed because the leader did not publish the decided block or send its payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_leader: Option<String>,
-    /// The operator of `failed_leader`, formatted for display.
+    /// The display name of the operator whose node led consensus and then failed to publish the block or send its payload. The
+    /// `failed_leader` field has that node's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_operator: Option<String>,
 }
@@ -450,8 +467,8 @@ pub enum Outcome {
     Part,
     /// None of the duty's signatures were published.
     Missed,
-    /// This node did not publish all signatures, and could not see whether its peers did. If the duty has a `complete` time, enough nodes
-    /// did sign, and only the publication is unknown.
+    /// This node did not publish all of the duty's signed messages, such as attestations, and could not see whether its peers published the
+    /// rest. If `DutyStatus::complete` is set, a threshold of nodes did sign, and only the publication is unknown.
     Unknown,
     /// No validator is known to have this duty.
     #[default]

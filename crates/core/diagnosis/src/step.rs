@@ -1,4 +1,5 @@
-//! The next steps that findings advise. Code matches on the variants, and the text is only for display.
+//! The actions that an operator is advised to take about a diagnosed problem. Code should match on the `Step` variants; their text is only
+//! for display.
 
 use std::fmt;
 
@@ -11,7 +12,8 @@ use crate::readiness::Readiness;
 /// The advice for an operator during a chain split.
 pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changing anything.";
 
-/// The kinds of cluster change that a finding can advise the operator to suggest.
+/// The kind of a suggested cluster change. Only the kinds that the diagnosis may advise an operator to suggest, with `phalanx suggest`,
+/// have their own variant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
@@ -19,7 +21,7 @@ pub enum ChangeKind {
     Builders,
     /// The replacement of an operator.
     ReplaceOperator,
-    /// Any other kind, or the node does not report the kind.
+    /// Any other kind of cluster change. Also used if the node's status does not give the kind.
     #[default]
     #[serde(other)]
     Other,
@@ -34,17 +36,18 @@ pub enum Step {
     AwaitSync,
     /// Find out why a beacon node is not importing blocks.
     CatchUp,
-    /// Find out why a beacon node is not importing blocks, during a chain split.
+    /// The operator should find out why a beacon node is not importing blocks. Replaces `CatchUp` while the cluster's beacon nodes are on
+    /// different forks (a chain split).
     CatchUpInSplit,
     /// Check a block explorer, because none of the cluster's beacon nodes is importing blocks.
     CompareWithExplorer,
     /// Restore the P2P connectivity of a beacon node that is stuck without peers.
     ReconnectBeaconNode {
-        /// True if all main (not fallback or spare) beacon nodes are stuck without peers. The operator should then add another main one,
-        /// because a fallback does not take over while a main one still responds.
+        /// True if all of this node's main (primary) beacon nodes are stuck without peers. The operator should then add another to
+        /// `--beacon-node-endpoints`. A fallback beacon node would not help, because it does not take over while a main one still responds.
         needs_second_main: bool,
     },
-    /// Find out why a beacon node returns no usable responses.
+    /// Check the log and system load of a beacon node that returns no usable responses.
     RelieveBeaconNode,
     /// Make sure that the execution client is running and synced, so that it can verify blocks.
     RepairExecutionClient,
@@ -55,7 +58,7 @@ pub enum Step {
     /// Check the beacon node and its peer count, because messages that it accepted were not included on chain. It may be too poorly
     /// connected to broadcast them.
     ConnectBeaconNode,
-    /// Get a beacon node to serve liveness requests.
+    /// Enable liveness tracking on a beacon node, so that it serves `/eth/v1/validator/liveness` for the doppelganger check.
     EnableLiveness,
     /// Find out why a beacon node fails to build blocks.
     RepairBuilding,
@@ -84,23 +87,26 @@ pub enum Step {
     /// Two nodes are running with the same identity key, so stop one of them. Holds the name of the affected operator, or `None` if the key
     /// is this node's.
     StopSecondNode(Option<String>),
-    /// Add a beacon node with different clients to satisfy the two-client rule, or turn the rule off.
+    /// Add a beacon node whose clients the cluster does not use yet, or remove `--two-client-rule`. That flag requires two different
+    /// consensus clients and two different execution clients to agree on the attestation checkpoints.
     SettleTwoClientRule,
     /// Change nothing until the chain finalizes.
     AwaitFinality,
-    /// Acknowledge the slashing of these validators.
+    /// Find and stop whatever got a validator slashed, then acknowledge the slashing so that this node resumes signing. The string lists
+    /// the slashed validators, as the argument for `phalanx slashing resume --slashed`.
     ReleaseBrake(String),
     /// Run `phalanx report` to see the cause of each loss of rewards.
     ReadReport,
-    /// Fix whatever keeps the node from being ready.
+    /// The operator should fix the problem that keeps this node from being ready to sign. The field identifies that problem.
     BecomeReady(Readiness),
-    /// Fix the reason why a duty of this kind was missed.
+    /// Remove the cause of a missed duty. The advice text is looked up from the `Reason` for the miss and the kind of duty.
     EndReason(Reason, DutyKind),
     /// Suggest a cluster change of this kind. The string holds the instructions.
     Suggest(ChangeKind, String),
-    /// A free-text step that no code matches on.
+    /// Advice given as plain text, for cases that the code does not need to tell apart.
     Described(String),
-    /// The step is unknown, because the finding was deserialized from JSON. The JSON has only the step's text, not this enum.
+    /// The default after a `Finding` is deserialised from JSON. The JSON has the advice to the operator only as text, so the original
+    /// variant is unknown.
     #[default]
     Unreported,
 }

@@ -45,7 +45,7 @@ impl Stage {
         }
     }
 
-    /// The name in JSON and in alert keys.
+    /// Returns the machine-readable name of this validator lifecycle stage, as used in JSON and in alert identifiers.
     pub fn name(self) -> &'static str {
         match self {
             Stage::Unknown => "unknown",
@@ -65,11 +65,11 @@ impl Stage {
 /// The next stage that a validator will reach without intervention, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextStage {
-    /// The stage that the validator will reach.
+    /// The validator's next lifecycle stage, such as active or exited.
     pub stage: Stage,
     /// When the validator is expected to reach `stage`, in Unix seconds. `None` if unknown.
     pub time: Option<u64>,
-    /// Whether the chain has fixed the time. Otherwise it is an estimate.
+    /// True if the chain has already scheduled the validator's move to `stage`, so that `time` is exact. False if `time` is an estimate.
     pub is_fixed: bool,
 }
 
@@ -119,7 +119,8 @@ pub struct ValidatorSummary {
     pub index: Option<ValidatorIndex>,
     /// The validator's current lifecycle stage.
     pub stage: Stage,
-    /// The next stage, if the validator will reach one without intervention.
+    /// The next lifecycle stage, such as active or exited, and when the validator will reach it. `None` unless it gets there without
+    /// intervention.
     pub next: Option<NextStage>,
     /// The validator's on-chain balance, in Gwei.
     #[serde(rename = "balance_gwei")]
@@ -129,7 +130,7 @@ pub struct ValidatorSummary {
     pub queued: u64,
     /// The withdrawal address, taken from the chain, or from the cluster lock while the validator has no deposit.
     pub withdrawal_address: Option<Address>,
-    /// The kind of withdrawal credentials, from the same source as `withdrawal_address`.
+    /// The kind of withdrawal credentials, taken from the chain, or from the cluster lock while the validator has no deposit.
     pub credentials: CredentialKind,
     /// The consolidation target, which receives the stake instead of the withdrawal address.
     pub consolidates_into: Option<ValidatorIndex>,

@@ -22,7 +22,8 @@ use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict, node_count};
 use crate::validator_status::Stage;
 
-/// Computes the verdict from `facts`. The dashboard, the alerts and all commands show this result.
+/// Diagnoses whether the validators are safe and earning, from a snapshot of this node and its cluster (`facts`). The dashboard, the alerts
+/// and all commands show this result.
 pub fn diagnose(facts: &Facts) -> Verdict {
     let nodes = Nodes::assess(facts);
     let mut problems = findings::problems(facts, &nodes);
@@ -200,7 +201,8 @@ fn wait_text(wait: Wait, now: u64) -> String {
     }
 }
 
-/// Returns the lines shown under the title: the nodes, the other problems, the validators, and their attestations.
+/// Returns the detail lines shown under the cluster's status headline. They give the failure tolerance, the nodes that are starting, the
+/// titles of `problems`, the validators' states, and how many recent attestations and blocks succeeded.
 fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) -> Vec<String> {
     let mut lines = vec![margin.text.clone()];
     lines.extend(own_wait(facts, nodes).map(|wait| wait_text(wait, facts.now)));

@@ -46,7 +46,7 @@ impl Advice {
         Advice { cause: cause.into(), step: step.into() }
     }
 
-    /// Formats the cause and the step as full sentences.
+    /// Formats what happened, followed by what the operator should do, as capitalised sentences with full stops.
     pub fn sentences(&self) -> String {
         format!("{} {}", sentence(&self.cause), sentence(&self.step.to_string()))
     }

@@ -25,15 +25,20 @@ use crate::{
     Topic,
 };
 
-/// The state of the ceremony's consistent broadcast, for our announcements and our peers'.
+/// Tracks the key ceremony's broadcast messages (announcements), both ours and our peers'.
+///
+/// Every operator must sign an announcement before it is accepted, and signs only one per sender and kind. So a sender cannot give
+/// different operators different content.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
-    /// For each peer and topic: the digest of the peer's announcement that we have signed (endorsed), with our signature.
+    /// The peers' broadcast messages that we have signed (endorsed), as each message's digest and our signature. Keyed by sender and kind
+    /// of message (`Topic`), because we sign only one message for each such pair.
     endorsed: BTreeMap<(PeerIndex, Topic), (Digest, [u8; SIGNATURE_LENGTH])>,
-    /// The digests of the accepted announcements. They are kept because a peer resends its announcements when it reconnects.
+    /// The digest of each broadcast message that this node has accepted, by sender and topic. Peers resend their broadcasts when they
+    /// reconnect, and a message found here is not verified again.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
-    /// The messages that this node wants to broadcast, held while the caller serializes them. Collecting signatures cannot start until the
-    /// caller returns the bytes.
+    /// The messages that this node wants to broadcast, but that are not serialized yet. The key ceremony leaves the wire encoding to its
+    /// caller. Only once the bytes come back can it ask every operator to sign them, as each broadcast requires.
     drafts: BTreeMap<Topic, Announcement>,
     own: BTreeMap<Topic, OwnAnnouncement>,
 }
@@ -56,12 +61,14 @@ impl Announcements {
         out.push(Output::Encode(content));
     }
 
-    /// Returns this node's broadcast messages that the caller has been asked to serialize, but has not returned yet.
+    /// Returns the messages that this node wants to broadcast, but that are not serialized yet. The key ceremony leaves the wire encoding
+    /// to its caller, and requests it with `Output::Encode`.
     pub(crate) fn drafts(&self) -> impl Iterator<Item = &Announcement> {
         self.drafts.values()
     }
 
-    /// Signs our encoded announcement, and requests a signature (an *endorsement*) from every peer.
+    /// Starts collecting signatures for a message that this node wants to broadcast: signs it, and asks every peer to sign it too. Peers
+    /// accept a broadcast only if all operators have signed it.
     pub(crate) fn begin(&mut self, plan: &Plan, announcement: EncodedAnnouncement, out: &mut Vec<Output>) {
         let topic = announcement.content.topic();
         self.drafts.remove(&topic);
@@ -73,7 +80,8 @@ impl Announcements {
         self.send_if_endorsed(plan, topic, out);
     }
 
-    /// Signs a peer's announcement. Fails if the peer has already requested our signature for a different announcement on the same topic.
+    /// Signs a message that peer `from` wants to broadcast, and returns the signature through `out`. Fails if we have already signed a
+    /// different message of the same kind for that peer, so it cannot broadcast two versions.
     pub(crate) fn endorse(
         &mut self,
         plan: &Plan,
@@ -92,8 +100,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// Verifies and stores an *endorsement*: a peer's signature of our announcement on `topic`. Sends the announcement once all operators
-    /// have signed.
+    /// Verifies and stores peer `by`'s signature (endorsement) of the message of kind `topic` that we want to broadcast. Once all operators
+    /// have signed, sends the message to every peer with all the signatures attached.
     pub(crate) fn add_endorsement(
         &mut self,
         plan: &Plan,
@@ -113,7 +121,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// Accepts a peer's announcement if all operators have signed it.
+    /// Verifies a message that peer `from` has broadcast, and returns its content. Fails unless all operators have signed it, and we did so
+    /// in the current attempt at the key ceremony.
     pub(crate) fn accept(
         &mut self,
         plan: &Plan,
@@ -158,7 +167,8 @@ impl Announcements {
         }
     }
 
-    /// Finds this node's first broadcast message that not all peers have signed yet, and returns the peers whose signatures are missing.
+    /// Returns the peers that have yet to sign this node's first pending broadcast message. A broadcast needs every operator's signature,
+    /// which guarantees that all operators receive the same content.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let Some(incomplete) = self.own.values().find(|own| own.fully_endorsed.is_none()) else {
             return Vec::new();
@@ -166,7 +176,8 @@ impl Announcements {
         plan.others().filter(|peer| !incomplete.signatures.contains_key(peer)).collect()
     }
 
-    /// Sends our announcement on `topic` to all peers, as soon as every operator has signed it.
+    /// Sends our broadcast message of kind `topic` to all peers, if every operator has signed it and it has not been sent yet. The
+    /// signatures prove to each peer that all operators get the same content.
     fn send_if_endorsed(&mut self, plan: &Plan, topic: Topic, out: &mut Vec<Output>) {
         let Some(own) = self.own.get_mut(&topic) else { return };
         if own.fully_endorsed.is_some() || own.signatures.len() < usize::from(plan.operators()) {
@@ -183,7 +194,7 @@ impl Announcements {
 }
 
 impl OwnAnnouncement {
-    /// Returns the output that requests `endorser`'s signature for this announcement.
+    /// Returns an instruction for the key ceremony's caller: ask the peer `endorser` to sign this message, which we want to broadcast.
     fn endorsement_request(&self, endorser: PeerIndex) -> Output {
         Output::RequestEndorsement { of: endorser, announcement: self.announcement.clone() }
     }

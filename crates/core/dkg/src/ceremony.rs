@@ -21,38 +21,39 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Returns true if the output is part of ending the ceremony, whether in success or failure.
+/// Returns true if the output reports that the key ceremony has finished or failed, or cleans up after a failure.
 ///
-/// When the journal is replayed after a restart, all other outputs are discarded. [`Ceremony::resume`] then emits the ceremony's pending
-/// requests again.
+/// After a restart, the caller rebuilds the ceremony's state by replaying its saved inputs. [`Ceremony::resume`] keeps only these final
+/// outputs from the replay, and emits any pending requests again.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
 
-/// One node's state in a key ceremony.
+/// One node's state machine for a key ceremony, in which the operators generate or reshare validator keys and sign a new cluster lock.
 ///
 /// # What the caller must do
 ///
-/// 1. Create the ceremony with [`new`](Ceremony::new), and keep the seed secret: this node's secret polynomials derive from it.
-/// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. Write each input to a journal first, so that a
+/// 1. Create the ceremony with [`new`](Ceremony::new), from a plan (who takes part, and what to produce) and a random seed. Keep the seed
+///    secret: this node's secret polynomials derive from it.
+/// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. First append each input to a journal on disk, so that a
 ///    restarted node cannot contradict what it has sent.
 /// 3. Carry out the outputs. If an output needs a response, its documentation names the input. Respond to [`Output::Encode`] at once; that
-///    response needs no entry in the journal. Pass [`Input::HandoverPromised`] only when the old shares' last epoch is on disk, and
-///    [`Input::Stored`] only when the result is on disk.
+///    response needs no journal entry. Pass [`Input::Stored`] only when the result is on disk. In a resharing, pass
+///    [`Input::HandoverPromised`] only when the last epoch in which the old key shares may sign is on disk.
 /// 4. Decide how long to wait. The ceremony has no timeouts, and [`waiting`](Ceremony::waiting) names the missing operators. Once
-///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
-///    and need this node to finish.
+///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up. A peer may already have a fully signed
+///    cluster lock, and need this node to finish.
 ///
 /// After a crash, create the ceremony with the same plan and seed. Replay the journal, and then pass [`Input::Restarted`]. Collect the
-/// outputs, but do not carry them out yet. [`resume`](Ceremony::resume) selects the outputs that are still due. Carry out only those.
+/// outputs and pass them to [`resume`](Ceremony::resume). Carry out only the outputs that it selects.
 ///
 /// # What the ceremony guarantees
 ///
 /// - The same plan, seed and inputs lead to the same state and outputs.
-/// - The work of a stage begins only when all operators have reached the stage.
-/// - The lock in [`Output::Store`] is signed by all of its key shares and all of its nodes. From then on, no message of a peer makes
-///   the ceremony fail. An operator that leaves the cluster stores nothing.
-/// - No step has outputs after [`Output::Finished`] or [`Output::Failed`].
+/// - The work of each stage, such as key generation, begins only when all operators have reached that stage.
+/// - The cluster lock in [`Output::Store`] is signed by all of its key shares and all of its nodes. From then on, no peer's message can
+///   make the ceremony fail. An operator that leaves the cluster stores nothing.
+/// - There are no outputs after [`Output::Finished`] or [`Output::Failed`].
 #[derive(Debug)]
 pub struct Ceremony {
     plan: Plan,
@@ -117,10 +118,10 @@ impl Ceremony {
         }
     }
 
-    /// Prepares the outputs after a restart. On entry, `out` holds the outputs from replaying the journal. On return, it holds the outputs
-    /// that the caller must execute.
+    /// Selects the actions that the caller must execute after a restart. The caller first replays the ceremony's saved inputs, and passes
+    /// the resulting actions in `out`. This function edits that list in place.
     ///
-    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Requests that still await the caller's response
+    /// A replayed action is kept only if it ends the ceremony (see [`is_final_output`]). Requests that still await the caller's response
     /// are added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
@@ -309,10 +310,11 @@ impl Ceremony {
         }
     }
 
-    /// Returns operators whose signatures are still missing in this stage. An empty list means that no signature is missing.
+    /// Returns operators whose partial signatures are still missing in the key ceremony's current stage. An empty list means that this node
+    /// is waiting for none.
     ///
-    /// The list can be incomplete. For example, if the stage signs several objects, it covers only the object with the most missing
-    /// signatures.
+    /// The list may not name all of them. For example, deposits are signed separately for each amount, and only the amount with the most
+    /// missing signatures is considered.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
@@ -392,8 +394,10 @@ impl Ceremony {
         }
     }
 
-    /// Advances key generation and the agreement on the old shares' last epoch. Once both are complete, starts the draft of the cluster
-    /// lock and returns true.
+    /// Advances key generation. In a resharing, also collects the operators' reports that determine the last epoch in which the old key
+    /// shares may sign.
+    ///
+    /// Once the keys and all required reports are there, starts building the new cluster lock and returns true.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {
@@ -439,7 +443,8 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Signs the current stage's objects with this node's key shares.
+    /// Uses this node's key shares to sign what the key ceremony's current stage requires: the deposits, the builder registrations or the
+    /// cluster lock's hash. Does nothing if this operator is leaving the cluster.
     fn sign(&mut self, out: &mut Vec<Output>) {
         if self.is_leaving() {
             return;
@@ -461,8 +466,8 @@ impl Ceremony {
         self.announcements.begin_broadcast(Announcement::NodeSignature(signature), out);
     }
 
-    /// Verifies the node signature of each operator of the new lock, and returns these signatures in the operators' order. An operator that
-    /// is leaving must have sent the placeholder `LEAVING` instead.
+    /// Verifies that each operator of the new cluster has signed the cluster lock's hash with its node's identity key. Returns these
+    /// signatures in operator order. An operator that is leaving must have sent the placeholder `LEAVING` instead.
     fn check_node_signatures(&self) -> Result<Vec<Vec<u8>>, Failure> {
         let hash = self.draft.hash();
         let mut signatures = Vec::new();

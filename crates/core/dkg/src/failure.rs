@@ -30,21 +30,24 @@ impl Failure {
 /// The cause of a failure. Each error message is printed after the culprits' names, so "it" in a message means the culprit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
-    /// The operator requested endorsements for two different announcements on one topic. It has either lied or lost its journal. In both
-    /// cases, all operators have to start over.
+    /// The operator asked this node to countersign two different broadcast messages of the same kind. It is either malicious, or has
+    /// restarted without its saved ceremony state. In both cases, all operators have to start the key ceremony over.
     #[error(
         "it announced different {0} than before: it is malicious, or it restarted without its journal, in which case all operators \
          must start over"
     )]
     Equivocation(Topic),
-    /// The operator was asked to sign one of this node's broadcast messages, and returned an invalid signature.
+    /// The operator returned an invalid signature for this node's broadcast message. Every operator must sign each broadcast, so that a
+    /// sender cannot give peers different versions. The field is the kind of message.
     #[error("its endorsement of our {0} has an invalid signature")]
     Endorsement(Topic),
-    /// The operator broadcast a message without the required signatures of all operators.
+    /// The operator broadcast a message that not all operators have validly countersigned. Their signatures are required to show that
+    /// everyone received the same content.
     #[error("it announced {0} that not all operators endorsed")]
     NotEndorsed(Topic),
-    /// A broadcast message carries this node's signature, but this node does not remember signing it. Either the sender is lying, or this
-    /// node has lost the journal of an earlier attempt. In both cases, all operators have to start over.
+    /// A broadcast message carries this node's signature, but this node has no record of signing it. Either the sender is malicious, or
+    /// this node signed it in an earlier run of the key ceremony and has lost its saved state. In both cases, all operators have to start
+    /// over.
     #[error(
         "it announced {0} from an earlier attempt: it is malicious, or this node restarted without its journal, in which case all \
          operators must start over"
@@ -56,7 +59,7 @@ pub enum Cause {
     /// A commitment of the wrong length, or with invalid points.
     #[error("its commitment for validator {validator} is invalid: {problem}")]
     Commitment {
-        /// The validator's position in the ceremony.
+        /// The validator's index among the validators that this key ceremony covers, from 0.
         validator: u32,
         /// What is wrong with the commitment.
         problem: String,
@@ -101,7 +104,8 @@ pub enum Cause {
         "it did not send valid key shares for validator {0}, according to so many operators that they cannot all be lying"
     )]
     TooManyComplaints(u32),
-    /// A dealer responded to a complaint by revealing the share, but the revealed share is also wrong.
+    /// An operator was accused of sending an invalid secret share. It revealed the share in response, but that share does not match its
+    /// commitment. The field is the validator's index in the key ceremony.
     #[error(
         "after a complaint, it revealed a key share for validator {0} that does not match its commitment"
     )]
@@ -120,23 +124,25 @@ pub enum Cause {
     /// the other polynomials.
     #[error("operator {}'s key share for validator {} would be zero, which cannot happen by chance: start over", .0.0, .1)]
     ZeroShare(PeerIndex, u32),
-    /// The operator announced public keys that do not follow from the dealers' commitments.
+    /// The operator announced public keys that differ from those that this node computed from all operators' polynomial commitments. The
+    /// field is the validator's index in the key ceremony.
     #[error("its keys for validator {0} do not match the commitments")]
     Keys(u32),
     /// The operator's partial signatures do not verify against its public key shares.
     #[error("its signatures on {0} do not match its key shares")]
     Signatures(SignedObject),
-    /// The operator's node signature does not verify against our lock hash.
+    /// The operator did not send a valid signature, made with its node's identity key, of the cluster lock hash that this node computed.
     #[error("its node signed a different cluster lock")]
     NodeSignature,
-    /// The operators agreed on a last epoch for the old key shares, but the shares have already signed in a later epoch. That last epoch is
-    /// derived from each operator's report of how far it has signed. So either the ceremony ran past the agreed epoch, or too many
-    /// operators reported too low an epoch.
+    /// The key shares being replaced have already signed in an epoch after their agreed expiry.
+    ///
+    /// The operators compute that expiry from the latest epoch in which each of them says it has signed. So either the key ceremony ran
+    /// past the expiry, or too many operators gave too early an epoch.
     #[error(
         "the old key shares should have expired after epoch {last}, but signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
-        /// The epoch after which, as the operators agreed, the key shares being replaced must stop signing.
+        /// The last epoch in which the operators agreed to let the old key shares sign. It is earlier than `signed`.
         last: Epoch,
         /// The latest epoch in which the old shares have signed.
         signed: Epoch,

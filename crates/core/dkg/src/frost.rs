@@ -169,7 +169,8 @@ impl Frost {
         Ok(true)
     }
 
-    /// The keys that we computed, in validators' order.
+    /// Returns the key generation's result, one entry per validator, ordered by position in the key ceremony. Each entry has the
+    /// validator's public keys and this node's secret share.
     pub(crate) fn generated_keys(&self) -> &[Keys] {
         &self.computed
     }

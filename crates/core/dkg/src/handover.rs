@@ -26,17 +26,21 @@ pub const NOTICE_EPOCHS: u64 = 10;
 /// the agreed epoch, and the new shares only after it.
 #[derive(Debug, Default)]
 pub(crate) struct HandoverAgreement {
-    /// Each old operator's report: its last signed epoch, and a hash that ties the report to this ceremony and to that operator.
+    /// The report from each holder of the key shares being replaced. It gives the latest epoch in which that operator's shares may have
+    /// signed a duty, and a hash that ties the report to this key ceremony and to that operator.
     signed_up_to: PerOperator<(Epoch, Digest)>,
     is_requested: bool,
-    /// The last signed epoch according to our own ledger.
+    /// The latest epoch in which this node's old key shares may have signed a duty, according to its slashing protection database. `None`
+    /// until the database has responded.
     own_signed_epoch: Option<Epoch>,
     is_promised: bool,
 }
 
 impl HandoverAgreement {
-    /// Starts the handover by asking the slashing ledger for the latest epoch in which this node's old key shares may have signed so far.
-    /// The operators compute the shares' expiry from these epochs. Does nothing unless the ceremony replaces shares that this node holds.
+    /// Starts agreeing on when the old key shares expire in a resharing. Asks the slashing DB for the latest epoch in which this node's old
+    /// shares may have signed. The expiry is later computed from all operators' epochs.
+    ///
+    /// Does nothing unless the key ceremony replaces shares that this node holds.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
             self.is_requested = true;
@@ -44,16 +48,16 @@ impl HandoverAgreement {
         }
     }
 
-    /// Stores our ledger's response: the latest epoch in which our old shares may have signed. Does nothing if we have not queried the
-    /// ledger, or already have its response.
+    /// Stores the slashing protection database's response: the latest epoch in which the key shares being replaced may have signed. Does
+    /// nothing if we have not queried the database, or already have its response.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
         if self.is_requested && self.own_signed_epoch.is_none() {
             self.own_signed_epoch = Some(epoch);
         }
     }
 
-    /// Returns our *report*, which announces the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not
-    /// responded yet, or if we have already reported.
+    /// Returns the broadcast message that tells peers the latest epoch in which this node may have signed with the key shares being
+    /// replaced. Returns `None` until the slashing DB has supplied that epoch, and after the message has been returned once.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
         // The peers compute the old shares' expiry from these reports. A second, different report could make them disagree, so report only
         // once.
@@ -66,7 +70,10 @@ impl HandoverAgreement {
         Some(Announcement::SignedUpTo { epoch, session })
     }
 
-    /// Stores a peer's report of its last signed epoch. Only holders of old shares may report.
+    /// Stores the latest epoch in which peer `from` may have signed with the key shares being replaced. Fails if the peer holds no such
+    /// shares.
+    ///
+    /// `session` is the hash that ties the peer's message to this key ceremony. It is verified later, by `check`.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -99,14 +106,14 @@ impl HandoverAgreement {
         if plan.has_handover() { self.signed_up_to.missing(plan.dealers()) } else { Vec::new() }
     }
 
-    /// Returns the last epoch in which the old shares may sign. Returns `None` until every old operator has reported how far it has signed.
-    /// All operators compute the same result.
+    /// Returns the last epoch in which the old key shares may sign, before the new ones take over. All operators compute the same result.
     ///
-    /// Up to f operators may lie. So that they cannot make the result too late, the f highest reported epochs are skipped. The result is
-    /// the highest remaining epoch plus `NOTICE_EPOCHS`.
+    /// Each holder of old shares reports an upper bound on the epochs in which it has signed. Returns `None` until all have reported. The f
+    /// highest reports are ignored, since up to f operators may lie. The result is the highest remaining report plus a grace period
+    /// (`NOTICE_EPOCHS`).
     ///
-    /// Liars can still make the result too early, so that an honest node has already signed in a later epoch. That node's ledger then
-    /// refuses the result, and the ceremony fails.
+    /// Liars can still make the result too early. If an honest node has already signed in a later epoch, its slashing protection database
+    /// rejects the result, and the key ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
@@ -119,10 +126,10 @@ impl HandoverAgreement {
         Some(Epoch(reached.0.saturating_add(NOTICE_EPOCHS)))
     }
 
-    /// Returns the last epoch of the old key shares. Our ledger must record this epoch before we sign the new lock. That record is called a
-    /// *promise*. Returns `None` once the promise is made.
+    /// Returns the last epoch in which our old key shares may sign. Before we sign the new cluster lock, our slashing protection database
+    /// must record this limit, as a promise not to use those shares later.
     ///
-    /// Only dealers have old shares, so any other node gets `None`.
+    /// Returns `None` if the epoch is not agreed yet, if it is already recorded, or if this node has no old shares.
     pub(crate) fn epoch_to_promise(&self, plan: &Plan) -> Option<Epoch> {
         if self.is_promised || !plan.is_dealer(plan.me()) {
             return None;
@@ -139,15 +146,16 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the failure for a handover that comes too late. The old key shares have already signed in the epoch `signed`, which is after
-    /// their agreed last epoch.
+    /// Returns the error for a resharing in which the operators chose too early an expiry for the old key shares. This node's old shares
+    /// have already signed in epoch `signed`, which is after that expiry.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
         // This failure arises only after the operators have agreed on the last epoch. So `last_epoch` never returns `None` here.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Queries our ledger again for its last signed epoch, if the earlier request got no response. Call this after a restart.
+    /// Call this after a restart. If the slashing protection database was asked for the latest epoch in which the old key shares may have
+    /// signed, and has not responded, this asks again.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_requested && self.own_signed_epoch.is_none() {
             out.push(Output::RequestSignedUpTo);
@@ -155,11 +163,11 @@ impl HandoverAgreement {
     }
 }
 
-/// Hashes the session together with the number of the reporting operator. An endorsed report does not name its sender, so this hash ties
-/// the report to the sender.
+/// Hashes the key ceremony's session ID together with `reporter`'s operator index. The hash goes into that operator's report of the latest
+/// epoch in which its old key shares may have signed. Nothing else in the signed report identifies its sender.
 ///
-/// Without this hash, a liar could pass off an honest operator's report as its own. The liar could send the copied report to some peers,
-/// and its real report to the others. The peers would then disagree on the last epoch in which the old key shares sign.
+/// Without this hash, a malicious operator could send an honest operator's report to some peers as its own, and its real report to the
+/// others. The peers would then disagree on when the old key shares expire.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

@@ -20,25 +20,27 @@ pub enum Input {
     Reached {
         /// The peer that reported its progress.
         peer: PeerIndex,
-        /// The number of the peer's [`Stage`](crate::Stage).
+        /// The zero-based position of the peer's [`Stage`](crate::Stage) among this ceremony's stages, as returned by `Plan::step`.
         step: u64,
     },
-    /// This node's announcement, encoded: the response to [`Output::Encode`](crate::Output::Encode).
+    /// The serialised form of a message that this node wants to broadcast. This is the response to
+    /// [`Output::Encode`](crate::Output::Encode).
     Encoded(EncodedAnnouncement),
     /// A peer asks this node to sign (endorse) a message that the peer wants to broadcast.
     Endorse {
         /// The peer that wants to broadcast the message, and is asking for this node's signature of it.
         from: PeerIndex,
-        /// The peer's announcement.
+        /// The message that the peer wants to broadcast, such as its commitments or public keys.
         announcement: EncodedAnnouncement,
         /// Identifies the peer's request. `Output::Endorse` returns this ID together with this node's signature.
         request_id: RequestId,
     },
     /// A peer has signed (endorsed) a message that this node wants to broadcast.
     Endorsement {
-        /// The peer that signed the announcement.
+        /// The peer that signed the message which this node wants to broadcast. In a key ceremony, a broadcast is valid only once every
+        /// operator has signed it, so that nobody can send different versions to different peers.
         by: PeerIndex,
-        /// The topic of the announcement.
+        /// Identifies which of this node's broadcast messages the peer signed. A node broadcasts at most one message per topic.
         topic: Topic,
         /// The peer's signature of the announcement's digest.
         signature: Vec<u8>,
@@ -92,8 +94,8 @@ pub enum Input {
     /// The ledger has durably stored the last epoch in which the old key shares may sign. This is the response to
     /// [`Output::PromiseHandover`](crate::Output::PromiseHandover).
     HandoverPromised,
-    /// The ledger refuses the agreed last epoch of the old shares, because they have already signed in a later epoch. The field is that
-    /// later epoch.
+    /// In a resharing, the operators agreed on a last epoch in which the old key shares may sign, but this node's slashing protection
+    /// database shows that its shares have already signed in a later one. The field is that later epoch.
     HandoverTooLate(Epoch),
     /// The caller has written the ceremony's result to disk.
     Stored,

@@ -54,7 +54,8 @@ impl KeyGeneration {
         Ok(())
     }
 
-    /// Advances the key generation as far as the received messages allow. Returns whether all operators have all keys.
+    /// Advances the key generation as far as the received messages allow. Returns true once it is complete: for every validator, each
+    /// operator has confirmed its own key share by announcing the expected public key.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -106,7 +107,8 @@ impl KeyGeneration {
         pedersen.take(plan, from, message)
     }
 
-    /// Resends the key generation messages that a reconnected peer may have missed. Announcements are resent elsewhere.
+    /// Resends the key generation messages that a reconnected peer may have missed. Excludes the broadcast messages that all operators must
+    /// sign, which `Announcements::resend` handles.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         match self {
             KeyGeneration::Frost(frost) => {

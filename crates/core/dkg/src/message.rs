@@ -14,25 +14,28 @@ pub use pedersen::{
     Deal, Deals, Justification, Justifications, PedersenKeys, PedersenMessage, Response, Responses,
 };
 
-/// The hash that operators sign to endorse an announcement. It binds the ceremony, the topic and the encoded content.
+/// The hash of a broadcast message, which every operator signs to confirm that all have seen the same content. It covers the key ceremony's
+/// session hash, the kind of message and its encoded content.
 pub type Digest = [u8; 32];
 
 /// The placeholder that a leaving operator announces instead of its signature of the lock (docs/protocol/wire.md 6.7).
 pub const LEAVING: [u8; 4] = [0xde, 0xad, 0xbe, 0xef];
 
-/// The topic of an announcement. Each operator makes one announcement per topic.
+/// The kind of a message that an operator broadcasts during a key ceremony (an `Announcement`). Each operator broadcasts at most one
+/// message of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// FROST round 1: the dealer's commitments.
     FrostCommitments,
     /// FROST round 2: the public keys that the operator computed.
     FrostKeys,
-    /// The node's signature of the lock.
+    /// The operator's signature of the new cluster lock's hash, made with its node's identity key.
     NodeSignature,
-    /// Pedersen: the operator's ephemeral key.
+    /// The operator's ephemeral public key for the Pedersen DKG protocol. Peers use it to encrypt shares for that operator, and to verify
+    /// the operator's messages.
     PedersenKeys,
-    /// In a resharing, an operator's report of the last epoch in which its old key shares may have signed. Charon does not support this
-    /// topic, so Charon nodes are never asked to sign such a broadcast.
+    /// In a resharing, an operator's report of the last epoch in which its old key shares may have signed. It is never sent to nodes that
+    /// run Charon (Obol's distributed validator client), which does not support it.
     SignedUpTo,
 }
 
@@ -47,7 +50,8 @@ pub enum Announcement {
     NodeSignature(Vec<u8>),
     /// The operator's ephemeral key for Pedersen's algorithm.
     PedersenKeys(PedersenKeys),
-    /// The last epoch in which the operator's old shares may have signed.
+    /// In a resharing, the operator's report of how far it has signed with the key shares being replaced. The reported epoch is an upper
+    /// bound.
     SignedUpTo {
         /// The latest epoch in which the sender may have signed so far with the key shares being replaced. The operators compute the
         /// shares' expiry epoch from these reports.
@@ -59,7 +63,7 @@ pub enum Announcement {
 }
 
 impl Announcement {
-    /// The topic of the announcement.
+    /// Returns which kind of broadcast message this is, without its content.
     pub fn topic(&self) -> Topic {
         match self {
             Announcement::FrostCommitments(_) => Topic::FrostCommitments,
@@ -82,7 +86,8 @@ pub struct FrostCommitment {
     pub commitment: Vec<[u8; 48]>,
 }
 
-/// One validator's public key and a member's public key share, as that member computed them.
+/// The public keys that one operator derived for one validator in FROST key generation: the validator's key, and the key of that operator's
+/// own share. Peers compare them with their own results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrostKey {
     /// The validator's position among the new validators, from 0.
@@ -93,23 +98,24 @@ pub struct FrostKey {
     pub share: [u8; 48],
 }
 
-/// An announcement with its encoding.
+/// A key ceremony broadcast message, together with its serialised bytes and the hash that operators sign for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedAnnouncement {
-    /// The decoded announcement.
+    /// The key ceremony broadcast message that `wire` encodes.
     pub content: Announcement,
-    /// The hash that operators sign to endorse the announcement.
+    /// The hash of this broadcast message. Every operator signs it, which shows that all of them saw the same content.
     pub digest: Digest,
     /// The announcement's bytes on the wire, which this crate does not interpret.
     pub wire: Arc<[u8]>,
 }
 
-/// A ceremony broadcast message with the signatures of all operators, ordered by the operators' indices.
+/// A message that one operator broadcasts during a key ceremony, countersigned by all operators to show that they saw the same content. The
+/// signatures are ordered by operator index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
     /// The message being broadcast, such as an operator's commitments or public keys, with the digest that the operators signed.
     pub announcement: EncodedAnnouncement,
-    /// Each operator's 65-byte signature of the digest.
+    /// Each operator's 65-byte signature of `announcement.digest`, the hash of the message.
     pub signatures: Vec<Vec<u8>>,
 }
 
@@ -135,11 +141,12 @@ pub enum SignedObject {
     Deposits(u8),
     /// The validators' builder registrations.
     Registrations,
-    /// The lock hash.
+    /// The hash of the cluster lock that the key ceremony produces.
     LockHash,
 }
 
-/// One operator's partial signatures of an object, one for each validator.
+/// One operator's partial signatures of the deposits, the builder registrations or the cluster lock hash. There is one signature per
+/// validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignatureSet {
     /// What was signed.

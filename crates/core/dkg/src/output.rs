@@ -27,34 +27,40 @@ pub enum Output {
     /// Ask a peer to sign (endorse) a message that this node wants to broadcast. Peers accept a broadcast only if every operator has signed
     /// it.
     RequestEndorsement {
-        /// The peer that is asked to sign this node's broadcast message.
+        /// The peer to ask for a signature. Every operator must sign a broadcast, so that the sender cannot give peers different versions
+        /// of it.
         of: PeerIndex,
-        /// The announcement to be endorsed.
+        /// The message that this node wants to broadcast, and that the peer is asked to sign.
         announcement: EncodedAnnouncement,
     },
     /// Send a peer this node's signature (endorsement) of the message that the peer wants to broadcast.
     Endorse {
-        /// The ID of the peer's request for this signature, copied from `Input::Endorse`.
+        /// Identifies the peer's request that this node sign its broadcast message. Copied from the `Input::Endorse` that delivered the
+        /// request.
         request_id: RequestId,
-        /// This node's signature of the announcement's digest.
+        /// This node's signature over the digest of the message that the peer wants to broadcast.
         signature: [u8; 65],
     },
-    /// Send this node's broadcast message to one peer, once every operator has signed it.
+    /// Send one peer its copy of a message that this node is broadcasting. Emitted for each peer once all operators have signed the
+    /// message, which proves that everyone gets the same version.
     Announce {
         /// The peer to send the announcement to.
         to: PeerIndex,
-        /// This node's broadcast message, with every operator's signature.
+        /// The key ceremony message to deliver, such as this node's commitments. It carries every operator's signature, as proof that all
+        /// peers get the same version.
         announcement: Arc<EndorsedAnnouncement>,
     },
-    /// Send a member its secret shares. No other peer may see these shares.
+    /// Send an operator of the new cluster the secret shares that this node has dealt to it. No other peer may see these shares.
     Shares {
         /// The recipient.
         to: PeerIndex,
-        /// One share for each validator.
+        /// The secret shares that this node generated for peer `to`, one for each validator.
         shares: Vec<Share>,
     },
-    /// Send a message of Pedersen's algorithm. Charon would treat a duplicate as a new message. So the caller must not send the message
-    /// again.
+    /// Send a message of the Pedersen DKG protocol to a peer.
+    ///
+    /// The caller must not resend it on its own. The peer may run Charon (Obol's distributed validator client), which would treat a
+    /// duplicate as a new message.
     Pedersen {
         /// The peer to send the message to.
         to: PeerIndex,
@@ -68,15 +74,15 @@ pub enum Output {
         /// This node's partial signatures, one for each validator.
         set: Arc<SignatureSet>,
     },
-    /// Query the ledger for the last epoch in which the old key shares signed. Respond with
-    /// [`Input::SignedUpTo`](crate::Input::SignedUpTo).
+    /// Query the slashing protection database for the last epoch in which this node signed with the key shares that are being replaced.
+    /// Respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     RequestSignedUpTo,
     /// Store this epoch in the ledger as the last epoch in which the old key shares may sign. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.
     PromiseHandover(Epoch),
-    /// Undo `PromiseHandover`, so that the ledger lets the old key shares keep signing. The ceremony has failed, and there will be no new
-    /// shares.
+    /// Remove the last signing epoch that `PromiseHandover` stored for the old key shares in the slashing protection database. The
+    /// resharing has failed and there will be no new shares, so the old ones must be able to keep signing.
     WithdrawHandover,
     /// Write the result to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
@@ -89,7 +95,7 @@ pub enum Output {
 /// A node's result from a successful ceremony: the new cluster lock and its own key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CeremonyResult {
-    /// The lock: verified, and signed by all shares and all nodes.
+    /// The new cluster lock, already verified. Its hash is signed with every validator key share, and with every node's identity key.
     pub lock: Lock,
     /// The node's share of each validator, in the lock's order.
     pub shares: Vec<SecretKey>,

@@ -38,19 +38,24 @@ const PHALANX_BATCH_SIZE: usize = 64;
 pub(crate) struct Pedersen {
     /// How many validators are processed at the same time.
     batch_size: usize,
-    /// Our ephemeral secret key.
+    /// Our secret key for this key ceremony only. It signs our messages, and decrypts the secret shares that peers send us. `None` until
+    /// `announce_key` generates it.
     ephemeral_secret: Option<SecretKey>,
     keys: PerOperator<PublicKey>,
     /// The ephemeral keys of the ceremony, once all operators have announced their public keys.
     ceremony_keys: Option<CeremonyKeys>,
     sessions: BTreeMap<Digest, usize>,
     instances: Vec<Instance>,
-    /// The indices of the `instances` that are in progress. All earlier instances are complete.
+    /// The batch of validators being processed, as indices into `instances`, which holds one run of the protocol per validator. All earlier
+    /// runs are complete.
     current: Range<usize>,
-    /// The range of `instances` in the previous batch. A slower peer may still be working on that batch.
+    /// Keys are generated for one batch of validators at a time. This is the batch that this node finished last, as a range of indices into
+    /// `instances`. A slower peer may still be working on it.
     previous: Range<usize>,
-    /// Messages that arrived before we knew all ephemeral keys. The queue is bounded: a peer may send only its deals and its responses for
-    /// the first batch of validators.
+    /// Messages that arrived before all operators' ephemeral public keys were known, and so cannot be processed yet.
+    ///
+    /// Each peer may queue at most `2 * batch_size` messages. That is all an honest peer can send so early: the first two rounds of key
+    /// generation, for the first `batch_size` validators.
     early_messages: Vec<(PeerIndex, PedersenMessage)>,
     share_keys: BTreeMap<PeerIndex, ShareKeys>,
     generated: Vec<Keys>,
@@ -60,7 +65,8 @@ pub(crate) struct Pedersen {
 #[derive(Debug, Default)]
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
-    /// How many times the peer has announced that it receives no share. A leaving peer announces this once per validator.
+    /// How many times the peer has announced that it gets no new key share. A departing operator does so once per validator, in order, so
+    /// the count shows which validator it has reached.
     empty_count: usize,
 }
 
@@ -109,8 +115,12 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Handles a peer's message. An announced public key share is recorded at once. Any other message is queued until all ephemeral keys
-    /// are known, and then goes to its validator's DKG instance.
+    /// Handles a peer's key generation message.
+    ///
+    /// A `ShareKey` message announces the public key of one of the peer's new key shares, and is recorded at once.
+    ///
+    /// Any other message goes to the key generation of the validator that it is for. That cannot start until every operator has sent its
+    /// ephemeral key, so messages that arrive earlier are queued.
     pub(crate) fn take(
         &mut self,
         plan: &Plan,
@@ -158,8 +168,8 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Runs key generation for one batch of validators after another, as far as the received messages allow. Returns whether all operators
-    /// have all keys.
+    /// Runs key generation for one batch of validators after another, as far as the received messages allow. Returns true once it is
+    /// complete: for every validator, each operator that gets a key share has announced the expected public key for it.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -207,9 +217,11 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. The current batch is always resent. A Charon peer that has finished
-    /// the previous batch would mistake that batch's messages for new ones. So the previous batch is resent only if the peer might not have
-    /// finished it.
+    /// Resends the messages that a reconnected peer may have missed. Keys are generated for one batch of validators at a time, and all our
+    /// messages for the current batch are resent.
+    ///
+    /// If the peer has sent nothing for the current batch, it may be stuck in the previous one. So the last message that we sent about each
+    /// validator in that batch is resent too. Other peers must not get these old messages, because Charon would mistake them for new ones.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -224,7 +236,10 @@ impl Pedersen {
         out.extend(current.iter().flat_map(Instance::sent).map(send));
     }
 
-    /// Returns the first validator's session hash, which covers all ephemeral keys. Returns `None` until these keys are all known.
+    /// Returns a hash that identifies this run of the key generation. It covers the one-time public keys that the operators generated for
+    /// the run, so it is `None` until all have arrived.
+    ///
+    /// Each validator has its own such hash, and the first validator's stands for the whole run.
     pub(crate) fn session(&self) -> Option<Digest> {
         self.instances.first().map(Instance::session)
     }
@@ -239,8 +254,9 @@ impl Pedersen {
         self.awaited(plan).unwrap_or_default()
     }
 
-    /// Creates one instance of the Pedersen protocol per validator, and processes the queued messages. Returns false if an ephemeral key is
-    /// still missing.
+    /// Creates one run of the Pedersen protocol per validator, and processes the messages that arrived before the runs existed.
+    ///
+    /// Returns false, and does nothing, until every participant has announced its temporary public key for this key ceremony.
     fn begin_instances(&mut self, plan: &Plan) -> Result<bool, Failure> {
         if !self.keys.missing(plan.participants()).is_empty() {
             return Ok(false);
@@ -263,8 +279,8 @@ impl Pedersen {
         Ok(true)
     }
 
-    /// Returns the operators that the current batch is waiting for. The batch waits first for their protocol messages, and then for their
-    /// public key shares. Fails if a peer has announced public key shares that differ from the ones we computed.
+    /// Returns the operators that the current batch of validators is waiting for. It waits first for their key generation messages, and
+    /// then for the public keys of their new key shares. Fails if a peer's public keys differ from the ones we computed.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
         if let Some(instance) =
             self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
@@ -322,8 +338,10 @@ impl Pedersen {
 }
 
 impl ShareKeys {
-    /// Records a peer's announcement of a public key share. A leaving operator has no share, so its `key` is `None`. An announcement
-    /// without a key is only counted. Keeps at most `max_keys` keys, so that a peer cannot exhaust our memory.
+    /// Records the public key that a peer has announced for one of its new key shares. Keeps at most `max_keys` keys, so that a peer cannot
+    /// exhaust our memory.
+    ///
+    /// A departing operator gets no new share and announces `None`, which just increments `empty_count`.
     fn record(&mut self, key: Option<[u8; 48]>, max_keys: usize) {
         let Some(share_key) = key else {
             self.empty_count += 1;

@@ -31,7 +31,7 @@ pub struct Plan {
     purpose: Purpose,
 }
 
-/// The purpose of a ceremony.
+/// Whether a key ceremony creates a cluster, adds validators to one, or reshares its existing keys.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
     /// Generate the keys for a new cluster.
@@ -52,7 +52,7 @@ pub(crate) struct OldCluster {
     pub(crate) shares: Vec<SecretKey>,
     /// The signing threshold before the change.
     pub(crate) threshold: u8,
-    /// The definition of the new lock.
+    /// The cluster definition as it will be after the change. It goes into the new cluster lock.
     pub(crate) new_definition: Definition,
     /// The operators that take part and have no old share.
     pub(crate) joining: Vec<PeerIndex>,
@@ -119,7 +119,10 @@ impl Plan {
         count as u32
     }
 
-    /// Returns the hash that binds announcements to this ceremony on the wire (docs/protocol/wire.md 6.3).
+    /// Returns the key ceremony's session ID: the current cluster lock's hash in a resharing, and the cluster definition's hash otherwise.
+    ///
+    /// It is included in the hash that operators sign for each broadcast message, which ties the message to this ceremony
+    /// (docs/protocol/wire.md 6.3).
     pub fn session(&self) -> Root {
         match &self.purpose {
             Purpose::Reshare(old) => old.lock.lock_hash,
@@ -127,7 +130,10 @@ impl Plan {
         }
     }
 
-    /// Returns a hash that distinguishes this ceremony from the node's other ceremonies.
+    /// Returns an ID that ties saved state to this key ceremony. Two changes to the same cluster get different IDs if they produce
+    /// different cluster definitions.
+    ///
+    /// It is computed by hashing two values together: the result of `session()`, and the hash of the new cluster definition.
     pub fn id(&self) -> Root {
         let parts = [self.session().0, self.new_definition().definition_hash.0].concat();
         Root(hash_bytes(&parts))
@@ -138,9 +144,11 @@ impl Plan {
         self.cluster_to_reshare().is_some()
     }
 
-    /// Whether this ceremony has a *handover*: the operators agree on the last epoch in which the old shares may sign.
+    /// Whether this is a resharing with a coordinated switch to the new key shares (a *handover*): the operators agree on the last epoch in
+    /// which the old shares may sign.
     ///
-    /// False if a Charon node might take part. All nodes must then stop for two epochs between the old and the new shares.
+    /// A resharing has no handover if any operator might run Charon, Obol's distributed validator client. In that case, all nodes must be
+    /// stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
     pub fn has_handover(&self) -> bool {
         self.is_reshare() && self.is_phalanx_only()
     }
@@ -155,7 +163,7 @@ impl Plan {
         }
     }
 
-    /// The lock of the running cluster, if the ceremony changes one.
+    /// Returns the cluster lock from before this key ceremony, or `None` if the ceremony creates a new cluster.
     pub fn running_lock(&self) -> Option<&Lock> {
         match &self.purpose {
             Purpose::NewCluster => None,
@@ -181,7 +189,8 @@ impl Plan {
         old.keys[validator as usize].shares.get(usize::from(dealer.0)).copied()
     }
 
-    /// The definition of the new lock.
+    /// Returns the cluster's configuration, such as its operators and threshold, as it will appear in the cluster lock that this key
+    /// ceremony produces.
     pub fn new_definition(&self) -> &Definition {
         match &self.purpose {
             Purpose::NewCluster => &self.definition,

@@ -21,7 +21,8 @@ use crate::{Cause, Failure, Output, Plan, SignatureSet, SignedObject};
 #[derive(Debug, Default)]
 pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,
-    /// The signature sets that are already decoded, each in the validators' order.
+    /// The partial signatures that are already decompressed, by what was signed and by operator. Each list has one signature per validator,
+    /// in the order of the cluster's validators.
     decoded_sets: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
     /// The roots that we signed, in the order of the validators. Each root is already hashed to the curve. The hashes are cached because
     /// hashing costs as much as signing.
@@ -55,12 +56,11 @@ impl Signatures {
         self.sets.entry(object).or_default().insert_if_absent(plan.me(), set);
     }
 
-    /// Stores a peer's partial signatures.
+    /// Stores a peer's partial signatures for later verification. `set` has one signature per validator, all for one purpose, such as
+    /// deposits. A second set from this peer for the same purpose is ignored.
     ///
-    /// Decompressing signatures is slow, so `partials` later does it only for the `threshold` operators that `is_in_quorum` selects. It
-    /// computes the other operators' signatures by interpolation, and decompresses those only if the bytes differ.
-    ///
-    /// If this node has already signed, it is idle, so it decompresses a selected operator's signatures right away.
+    /// Decompressing BLS signatures is slow. To use the time spent waiting for other peers, the set is decompressed at once if this node
+    /// has already signed and `is_in_quorum` selects the peer.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -86,7 +86,7 @@ impl Signatures {
         out.extend(own.map(|set| Output::Signatures { to, set: Arc::clone(set) }));
     }
 
-    /// The operators whose signatures are missing.
+    /// Returns the operators whose partial signatures over `object` have not arrived yet.
     pub(crate) fn missing(&self, plan: &Plan, object: SignedObject) -> Vec<PeerIndex> {
         let none = PerOperator::default();
         self.sets.get(&object).unwrap_or(&none).missing(plan.members().iter().copied())
@@ -135,8 +135,8 @@ impl Signatures {
         Ok(combined)
     }
 
-    /// Aggregates the signatures that all key shares have made over one root, and verifies the result. The signature sets of all operators
-    /// must have arrived.
+    /// Aggregates the signatures over `root` by every key share of every validator into one BLS signature, and verifies it. Call this only
+    /// after all operators' partial signatures of `object` have arrived.
     pub(crate) fn sum(
         &self,
         plan: &Plan,
@@ -216,11 +216,13 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
     }
 }
 
-/// Whether `operator` is one of the `threshold` operators whose partial signatures this node decompresses. These operators have consecutive
-/// share numbers, and include this node.
+/// Whether `operator` is one of the `threshold` operators whose partial signatures this node always decompresses into curve points.
 ///
-/// Decompressing a BLS signature is slow. So the other operators' signatures are computed by interpolation, and compared with the received
-/// bytes. With consecutive share numbers, the interpolation needs no division.
+/// These signatures determine what every other operator's signature must be. So the others are checked by computing the expected signature
+/// and comparing bytes, which avoids their slow decompression.
+///
+/// The selected operators include this node and have consecutive share numbers, which makes that computation (Lagrange interpolation)
+/// cheaper.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };

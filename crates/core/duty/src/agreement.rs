@@ -28,16 +28,21 @@ pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_
 /// The backoff between retries of a beacon node request, while a validator client is waiting for the duty.
 const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 
-/// The retry delay once no validator client is waiting. An attestation may stay undecided for an epoch, and a struggling beacon node must
-/// not get a stream of requests for each such duty.
+/// The delay between retries of a failed beacon node request, once no validator client is waiting for the duty. Consensus on an attestation
+/// may keep running for an epoch, and a struggling beacon node must not get a stream of requests for each such duty.
 const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
-/// How long after the start of the slot a node waits for its own block, to compare it with the leader's. A beacon node may wait a full
-/// second for builders before it builds. From Gloas on, attestations are due three seconds into the slot, one second after this timeout.
+/// How long after the start of the slot this node waits for its beacon node to build a block. That block is the reference for checking that
+/// the consensus leader's block has the right parent and pays enough.
+///
+/// The timeout must allow for a beacon node that waits a full second for builders. It must also end before attestations are due, which is
+/// three seconds into the slot from Gloas on.
 const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 
-/// How long after the start of the slot a node waits for its own block, once a request for that block has failed. This is shorter than
-/// `OWN_BLOCK_TIMEOUT_MS`, so that half a second of the first consensus round is left for voting.
+/// How long after the start of the slot a node waits for its own beacon node's block, once a request for that block has failed. The node
+/// wants the block in order to compare it with the consensus leader's.
+///
+/// This is shorter than the normal wait (`OWN_BLOCK_TIMEOUT_MS`), so that half a second of the first consensus round is left for voting.
 const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
 /// This node's consensus state for one duty.
@@ -47,30 +52,36 @@ pub(crate) struct Agreement {
     pub(crate) role: Role,
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
-    /// The leaders that have had a chance to propose: they proposed, or a quorum entered their round with at least `least_turn_ms` left.
-    /// May include the current leader. Once there are f + 1 of them, validation may become lenient (see `is_late`).
+    /// The round leaders that have had a chance to propose: they did propose, or a quorum entered their round with enough time left. May
+    /// include the current leader.
+    ///
+    /// Once there are f + 1 of them, an honest leader has had its turn. This node may then start to accept proposals that differ from its
+    /// own beacon node's view.
     turns: BTreeSet<PeerIndex>,
     /// The latest round for which each peer has sent a ROUND_CHANGE.
     round_changes: BTreeMap<PeerIndex, Round>,
     pub(crate) decided: Option<Hash>,
-    /// When to check whether peers have already signed a value, which would show that they have decided it.
+    /// When to try to infer the consensus decision from the peers' partial signatures, in case this node misses their COMMITs. This works
+    /// because an honest peer signs only the decided value.
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
-    /// The reason why slashing protection rejected a proposed value. Set only if none of the value's validators may sign it. Cleared when
-    /// slashing protection accepts another value.
+    /// Why slashing protection rejected the data proposed in consensus: the reason code for the missed duty, and the slashing DB's own
+    /// error. Set only if none of the validators involved may sign the data. Cleared when slashing protection accepts another proposal.
     pub(crate) refused: Option<(Reason, Rejection)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,
-    /// The hash of this node's own value, if the node sent a PREPARE for it in round 1 without waiting for a leader's proposal.
+    /// The hash of the data from this node's beacon node, if this node has put that data up for its own PREPARE vote in round 1. For
+    /// attestations, Phalanx's fast protocol runs round 1 without a leader, and each node votes for its own data.
     pub(crate) own_vote: Option<Hash>,
-    /// True if a consensus message must still be sent to the peers that support only Charon's protocol. That protocol attaches every
-    /// referenced value to the message, and this node was missing one when it sent the message to the others.
+    /// True if one of this node's consensus messages has yet to be sent to the peers that speak only the protocol of Obol's Charon client.
+    /// They need the full value attached for every hash in the message, and this node was missing one of those values.
     pub(crate) owes_old_peers: bool,
     /// Whether nodes may skip a round before its timer expires. If so, a high round number does not imply that much time has passed.
     may_skip: bool,
-    /// When strict validation can end, and the pending values must be validated again. This can be in the middle of a round. Afterwards,
-    /// this node may accept a value that differs from its beacon node's view, such as an attestation to an unknown head (see `is_late`).
+    /// When to revalidate the proposed values that this node has not accepted yet. From this time on, it may accept a value that differs
+    /// from its beacon node's view, such as an attestation to an unknown head (`is_late` has the other conditions). The time can fall in
+    /// the middle of a round.
     pub(crate) relax_at: Option<Time>,
     /// The time until which a validator client waits for the duty.
     respond_by: Time,
@@ -83,46 +94,58 @@ pub(crate) struct OwnView {
     pub(crate) value: Option<Value>,
     /// The attestation data that this node would sign.
     pub(crate) attestation: Option<AttestationData>,
-    /// The status of each block that a value builds on or attests to; `None` until the beacon node responds.
+    /// Whether the beacon node knows and has verified each block that a consensus proposal builds on or attests to. An entry is `None`
+    /// until the beacon node responds.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
-    /// How each block in `blocks` relates to the beacon node's chain: how many later blocks a proposal on it would skip, or which target
-    /// checkpoint its branch has.
+    /// What the beacon node's chain shows about the blocks that consensus proposals refer to, keyed by block root:
+    ///
+    /// - For the parent of a proposed block: how many later blocks the proposal would orphan.
+    /// - For the head that a proposed attestation votes for: the target checkpoint on its branch.
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
-    /// The properties of the local beacon node's block, against which a leader's block is compared.
+    /// The parent, parent payload and payment of the block that the local beacon node built. The block that the consensus leader proposes
+    /// is checked against them.
     pub(crate) block: Option<OwnBlock>,
-    /// The value of each block's builder bid, keyed by block root. A promised payment counts only as far as this node's builder list trusts
-    /// the builder.
+    /// What each block's builder bid is worth in Gwei, keyed by block root. A payment that the chain does not enforce counts only up to
+    /// that builder's `trusted_gwei` in the cluster's builder list.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
-    /// The execution payload to which each local beacon node's head block has committed (Gloas), keyed by the head's root.
+    /// The execution payload of each local beacon node's head block, keyed by block root. From Gloas on, a block contains only the hash of
+    /// its payload, which arrives separately and may be missing.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
-    /// When to stop waiting for the local block. Set only while the validation of a leader's block is waiting to compare the two.
+    /// When to stop waiting for the local beacon node to build a block. Set only while this node needs that block as a reference to
+    /// validate the one that the consensus leader proposed.
     pub(crate) compare_at: Option<Time>,
-    /// Why this node rejected the local beacon node's latest value.
+    /// Why the latest data from the local beacon node, such as a block or attestation data, failed this node's own validation.
     pub(crate) refused: Option<Reason>,
     /// For a payload attestation: the consensus round and time at which the beacon node first returned data that can no longer change.
-    /// Until then, the payload or its blobs might still arrive, which may take several rounds.
+    /// Until then, the payload or its blobs might still arrive.
     ///
-    /// For some rounds after this point, the node rejects values that differ from that data (see `Agreement::is_late`).
+    /// A node rejects proposals that differ from its own data for a fixed number of rounds. For this duty, those rounds start here instead
+    /// of at round 1.
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When this node stopped waiting for its beacon node's first response with the data to sign. The request either succeeded, failed or
     /// became overdue.
     pub(crate) responded_at: Option<Time>,
-    /// The time to which the block request was postponed, because this node's clock is fast.
+    /// When this node will request a block from its beacon node, if it has postponed that request. It does so if its clock is ahead of its
+    /// peers', because the slot has then not started for them yet.
     pub(crate) postponed_to: Option<Time>,
-    /// When to tell peers not to wait for this node, if its beacon node still has not responded for this duty.
+    /// When to give up waiting for the beacon node's response, and tell peers not to wait for this node's consensus vote or proposal. A
+    /// later response is still used.
     ///
-    /// Not set for a block, because it would be too late to save the block. Also not set if several beacon nodes are queried, since
-    /// `fan_out` has its own timer.
+    /// Not set for a block proposal, which would already be missed by then. Also not set if several beacon nodes are queried, which
+    /// `fan_out.check_at` covers.
     pub(crate) overdue_at: Option<Time>,
-    /// Whether a request or a fan-out to several beacon nodes is in progress.
+    /// Whether this node is currently fetching the duty's data to sign, from one beacon node or from several in parallel.
     pub(crate) fetching: bool,
     /// The latest request for aggregates or sync contributions. It is kept to detect whether more validators were selected as aggregators
     /// while the request was in flight.
     pub(crate) requested: Option<Fetch>,
-    /// A response with aggregates for only some aggregators, because more were selected while it was being fetched. It is proposed if the
-    /// repeated request, which covers all aggregators, fails or is overdue.
+    /// A fallback set of aggregates, which covers only some of the aggregators. The others were selected while the beacon node was handling
+    /// the request.
+    ///
+    /// The node repeats the request for all aggregators. It proposes this fallback only if that request fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
-    /// The state of the requests for this duty's value, when several beacon nodes are queried.
+    /// The pending requests and the responses so far, when several beacon nodes are queried in parallel for the duty's block or attestation
+    /// data.
     pub(crate) fan_out: FanOut,
     /// When to retry the request to the beacon node.
     pub(crate) retry_at: Option<Time>,
@@ -137,7 +160,8 @@ pub(crate) struct OwnView {
 }
 
 impl OwnView {
-    /// Whether the request to the local beacon node has ended, but this node has nothing to propose.
+    /// True if this node has no value of its own to propose, and is no longer waiting for its beacon node's first response. For example,
+    /// the request failed or timed out, or this node rejected the returned data.
     pub(crate) fn has_failed(&self) -> bool {
         self.responded_at.is_some() && self.value.is_none()
     }
@@ -150,7 +174,8 @@ impl OwnView {
 }
 
 impl Agreement {
-    /// Creates the consensus state for `duty`. `doublings` is the number of times that earlier instances had to double the round timeout.
+    /// Creates the consensus state for `duty`. The timeout for skipping a round starts at its base length, doubled `doublings` times. That
+    /// count is carried over from the last decided duty of the same kind, so that a slow network starts with a longer timeout.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
@@ -191,7 +216,8 @@ impl Agreement {
         self.config.leader(round)
     }
 
-    /// Makes `round` the current round.
+    /// Records that consensus has entered `round`, for the reason given in `cause`. Also counts the round's leader as having had a chance
+    /// to propose, if it has already proposed or a quorum has entered the round in time.
     pub(crate) fn enter_round(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
         self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
@@ -201,10 +227,11 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Records a peer's ROUND_CHANGE. If a quorum has now entered the current round with enough time left, counts its leader as having had
-    /// a chance to propose. Validation may become lenient after f + 1 such leaders (see `is_late`).
+    /// Records a peer's ROUND_CHANGE. Once a quorum has entered the current round with enough time left, that round's leader counts as
+    /// having had a chance to propose. Returns true if this call counted a new leader.
     ///
-    /// Returns true if a new leader was counted.
+    /// Any f + 1 leaders include an honest one. After that many, this node may accept proposals that differ from its own beacon node's view
+    /// (see `is_late`).
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -215,13 +242,11 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current leader as having had a chance to propose, if a quorum has entered the round and at least `least_turn_ms` is left.
+    /// Counts the current leader as having had a chance to propose, if a quorum has entered the round and at least `rules::least_turn_ms`
+    /// remains. After f + 1 such leaders, this node may accept proposals that differ from its beacon node's view.
     ///
-    /// Any f + 1 leaders include an honest one. After that many, this node may accept values that differ from its beacon node's view (see
-    /// `is_late`).
-    ///
-    /// Timeouts alone prove nothing. Byzantine peers can withhold a proposal from one node, so that only that node times out and changes
-    /// rounds.
+    /// The quorum is required because Byzantine peers can withhold a proposal from just this node. Its own timeout therefore does not show
+    /// that the leader failed.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -241,9 +266,11 @@ impl Agreement {
 
     /// Records the sender's round, and which nodes support which value in the message and its justification.
     ///
-    /// Returns true if pending values should be validated again, because validation may have become more lenient (see `is_late`). That is
-    /// the case if a pending value has just reached f + 1 supporters or a quorum. It is also the case if a ROUND_CHANGE shows that one more
-    /// leader has had a chance to propose.
+    /// Returns true if the values that this node has not accepted yet should be validated again. Validation becomes more lenient when
+    /// honest nodes appear to disagree, and the message may be new evidence of that:
+    ///
+    /// - A value that this node has not accepted has just reached f + 1 supporters, or a quorum.
+    /// - A quorum has just entered the current round, early enough for its leader to propose.
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -251,13 +278,14 @@ impl Agreement {
         has_new_support || is_new_turn
     }
 
-    /// Whether consensus has taken so long that this value's validation may tolerate honest differences between beacon nodes.
+    /// Whether consensus has taken so long that this node may accept the value even if it differs from its beacon node's view, for example
+    /// by attesting to an unknown head.
     ///
-    /// At least f + 1 rounds and f + 1 seconds must have passed. To show that Byzantine peers alone did not cause the delay, one of these
-    /// must also hold:
+    /// At least f + 1 rounds and f + 1 seconds must have passed, where f is the number of faulty nodes tolerated. Byzantine peers could
+    /// cause that delay by themselves, so one of these must also hold:
     ///
-    /// - f + 1 leaders have had a chance to propose, so an honest leader has failed or is leading now.
-    /// - An honest peer has accepted the value.
+    /// - f + 1 leaders, and so at least one honest leader, have had a chance to propose.
+    /// - f + 1 nodes, and so at least one honest node, have proposed the value or voted for it.
     pub(crate) fn is_late(&self, hash: &Hash, now: Time) -> bool {
         let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.map_or(Round::FIRST, |(round, _)| round);
@@ -268,8 +296,8 @@ impl Agreement {
 
     /// Returns the earliest time at which this node may accept values that differ from its beacon node's view.
     ///
-    /// This is the normal deadline of the last of the `strict_rounds`, so that skipping rounds cannot end strict validation early. Returns
-    /// `None` if rounds cannot be skipped, because counting rounds is then enough.
+    /// The node rejects such values for a fixed number of consensus rounds. This time limit keeps that period from shrinking when nodes
+    /// skip rounds. Returns `None` if rounds cannot be skipped, because no time limit is then needed.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -280,7 +308,7 @@ impl Agreement {
         Some(Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
     }
 
-    /// Whether the value of the current proposal has arrived, and this node has not rejected it.
+    /// Whether this node has the full data of the current round's proposal, not just its hash, and has not rejected it.
     pub(crate) fn has_unrefused_proposal(&self) -> bool {
         self.instance.proposal().is_some_and(|hash| {
             self.values.get(&hash).is_some()
@@ -288,14 +316,15 @@ impl Agreement {
         })
     }
 
-    /// Whether validation should apply its rules for the first round. True in round 1. If rounds are being skipped, it is also true in
-    /// later rounds until round 1's normal deadline, because little time has passed.
+    /// Whether block validation should treat this as the first consensus round, in which it is stricter about low builder bids. True in
+    /// round 1. If nodes may end rounds early, it stays true in later rounds until round 1's timer would have expired.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
     }
 
-    /// Returns the local beacon node's block, or whether it may still arrive. Validation compares the leader's block with it.
+    /// Returns a summary of the block that the local beacon node built, to compare with the consensus leader's block. If there is no local
+    /// block, the result is `Awaited` while this node is still waiting for one, and `Missing` once the wait has timed out.
     pub(crate) fn alternative(&self, now: Time) -> Alternative {
         match self.own.block {
             Some(block) => Alternative::Built(block),
@@ -304,23 +333,27 @@ impl Agreement {
         }
     }
 
-    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid.
+    /// Returns what a block's builder bid is worth in Gwei, or `None` if the block has no builder bid.
     ///
-    /// At first, this is only the payment that the chain enforces. Once this node has checked the bid, it also includes any promised
-    /// payment, up to the amount that the builder list trusts that builder with.
+    /// Until `Engine::appraise_bid` has identified the builder, this is only the payment that the chain enforces. Afterwards it includes
+    /// any payment that the builder merely promises, up to that builder's `trusted_gwei` in the cluster's builder list.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
 
-    /// Returns the deadline for the local beacon node's block. Until then, this node delays validating a leader's block, so that it can
-    /// compare the two.
+    /// Returns until when this node waits for its beacon node to build a block. It needs that block as a reference, to check that the
+    /// consensus leader's block builds on the right payload and pays enough.
     pub(crate) fn own_block_by(&self) -> Time {
         let timeout_ms = if self.own.has_failed() { FAILED_BLOCK_TIMEOUT_MS } else { OWN_BLOCK_TIMEOUT_MS };
         self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
     }
 
-    /// Returns how `block` relates to the local beacon node's chain: how many later blocks a proposal on it would skip, or which target
-    /// checkpoint its branch has. Returns the default if the block has not been checked.
+    /// Returns the result of looking up `block` in the local beacon node's chain:
+    ///
+    /// - If it is the parent of a proposed block: how many later blocks the proposal would orphan.
+    /// - If it is the head that a proposed attestation votes for: the target checkpoint on its branch.
+    ///
+    /// If no lookup has finished, returns the default, which never causes a proposal to be rejected.
     pub(crate) fn position(&self, block: &Root) -> BlockPosition {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
@@ -339,8 +372,8 @@ impl Agreement {
         self.values.get(self.decided.as_ref()?).map(|value| &value.content)
     }
 
-    /// Returns the value with this hash if the duty is undecided, and the value's validation is waiting for information or ended in a
-    /// temporary rejection. Such a value must be validated again.
+    /// Returns the consensus value with this hash if it must be validated again. That is the case if validation is waiting for information,
+    /// or has rejected it for a reason that may pass, such as an unknown head. Always `None` once the duty is decided.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
         if self.decided.is_some() {
             return None;
@@ -348,7 +381,8 @@ impl Agreement {
         self.values.get_open(hash)
     }
 
-    /// Stores the local beacon node's value if votes refer to its hash and no peer has delivered it. Returns true if the value was stored.
+    /// Consensus votes refer to duty data by its hash, so this node can receive votes for data that it does not have. If the local beacon
+    /// node has returned data with such a hash, this stores that data for use in consensus and returns true.
     pub(crate) fn supply_own_value(&mut self) -> bool {
         let Some(own) = &self.own.value else { return false };
         if !self.values.is_missing(&own.hash) {
@@ -358,8 +392,10 @@ impl Agreement {
         true
     }
 
-    /// Records that a request to the local beacon node has ended. This node may have delayed asking peers for a missing value, in case the
-    /// beacon node returned the same one. Any such request is sent right away.
+    /// Records that a request to the local beacon node has ended.
+    ///
+    /// When peers vote for the hash of data that this node lacks, it has to ask them for that data. For attestations and payload
+    /// attestations, it waits first, in case its own beacon node returns the same data. This call ends that wait.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;

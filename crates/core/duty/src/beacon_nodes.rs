@@ -34,7 +34,8 @@ pub use self::report::{BeaconReport, BeaconRules, Checkpoints, EndpointReport, R
 pub struct Overview {
     /// This node's own beacon nodes, in the configured order.
     pub local: Vec<EndpointDetail>,
-    /// The latest report from each node, including this one, in operator order. A Charon-only peer sends none.
+    /// What each cluster node, including this one, last reported about its beacon nodes, in operator order. `None` if a node has sent no
+    /// report. Peers that speak only Charon's protocol never send one.
     pub reports: Vec<Option<BeaconReport>>,
     /// The sides of a chain split, largest first. Empty if there is no split.
     pub split: Vec<Side>,

@@ -8,20 +8,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::ValidatorIndex;
 use qbft::{PeerIndex, Time};
 
-/// The maximum number of slashed validators in a report to peers. One is enough to engage the brake, which stops the duties of all
-/// validators.
+/// The maximum number of slashed validators in a report to peers. Truncating the report is safe, because one confirmed slashing is enough
+/// to make a node stop the duties of all validators.
 pub const MOST_REPORTED_SLASHINGS: usize = 64;
 
-/// How long a peer's slashing report stays valid. The peer resends it every second, and withdraws it by no longer sending it.
+/// How long a peer's report that some of the cluster's validators were slashed stays valid. The peer resends the report every second, and
+/// withdraws it by no longer sending it.
 const REPORT_LIFETIME_MS: i64 = 10_000;
 
-/// The persistent state of the brake, which stops all duties after a slashing. Validators are never removed from `slashed` or
-/// `acknowledged`.
+/// The persistent state of the brake, which stops all duties after a slashing. Duties resume once the operator has acknowledged every
+/// slashed validator with `phalanx slashing resume`. Validators are never removed from `slashed` or `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeRecord {
     /// The slashed validators that have made this node stop all duties.
     pub slashed: BTreeSet<ValidatorIndex>,
-    /// The validators whose slashing the operator has acknowledged.
+    /// The slashed validators that the operator has acknowledged so that the node can resume its duties. Their slashings no longer stop
+    /// this node.
     pub acknowledged: BTreeSet<ValidatorIndex>,
 }
 
@@ -47,11 +49,10 @@ pub struct Brake {
 }
 
 impl Brake {
-    /// Creates a released brake for a cluster of `peers` nodes. It engages, which stops this node's duties, once f + 1 operators report the
-    /// same validator as slashed, so that at least one report is honest.
+    /// Creates the brake, which stops this node's duties after a slashing, for a cluster of `peers` nodes. It starts disengaged.
     ///
-    /// Unless the cluster has only one node, two reports are required even if f is zero, so that one faulty beacon node cannot stop the
-    /// other nodes.
+    /// It engages once f + 1 operators report the same validator as slashed, where f is the number of faulty nodes tolerated. Unless the
+    /// cluster has only one node, at least two reports are required, so that one faulty beacon node cannot stop the other nodes.
     pub fn new(peers: usize) -> Brake {
         Brake {
             record: BrakeRecord::default(),
@@ -67,7 +68,8 @@ impl Brake {
         self.is_engaged
     }
 
-    /// Returns the state that the node must persist.
+    /// Returns the state that the node must persist: the slashed validators that have made it stop its duties, and those whose slashing the
+    /// operator has acknowledged.
     pub fn record(&self) -> &BrakeRecord {
         &self.record
     }
@@ -79,9 +81,8 @@ impl Brake {
 
     /// Returns the slashed validators to report to peers, except those that this node's operator has acknowledged.
     ///
-    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes no longer show them. That is necessary
-    /// because a slashing is detected only while the validator is still active, and it soon exits. It is safe because at least one honest
-    /// operator reported each stored slashing.
+    /// This includes stored slashings that the beacon nodes no longer show, because a slashing is detected only until the validator exits.
+    /// Stored slashings are safe to repeat: each was seen by this node's beacon nodes or by at least one honest operator.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -91,7 +92,8 @@ impl Brake {
             .collect()
     }
 
-    /// Merges in the slashed and acknowledged validators that were loaded from disk. Returns true if any of them was new.
+    /// Merges in the state loaded from disk: which validators were slashed, and which slashings the operator has acknowledged. Duties stay
+    /// stopped while any slashing is unacknowledged. Returns true if `stored` had anything new.
     pub fn remember(&mut self, stored: BrakeRecord) -> bool {
         let before = self.size();
         self.record.slashed.extend(stored.slashed);
@@ -108,8 +110,8 @@ impl Brake {
         self.engage(confirmed)
     }
 
-    /// Replaces the set of validators that `peer` reports as slashed. Returns true if this added a validator to the persistent
-    /// `BrakeRecord`.
+    /// Replaces the set of validators that `peer` reports as slashed. If enough operators now report the same new slashing, this node stops
+    /// its duties and adds the validator to its `BrakeRecord`. Returns true if that record changed, and so must be saved.
     pub fn record_report(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         let report: BTreeSet<_> = report.into_iter().take(MOST_REPORTED_SLASHINGS).collect();
         self.reports.insert(peer, (now, report.clone()));
@@ -117,7 +119,10 @@ impl Brake {
         !confirmed.is_empty() && self.engage(confirmed)
     }
 
-    /// Returns the `candidates` that enough operators report as slashed and that are not in the persistent `BrakeRecord` yet.
+    /// Returns the `candidates` that are newly confirmed as slashed. Confirmation takes reports from f + 1 operators, where f is the number
+    /// of faulty nodes tolerated, and from at least two unless the cluster has only one.
+    ///
+    /// Validators whose slashing this node has already stored, or its operator has acknowledged, are left out.
     fn confirmed(&self, candidates: &BTreeSet<ValidatorIndex>, now: Time) -> Vec<ValidatorIndex> {
         let reporters = |index: &ValidatorIndex| {
             let counts = |(at, report): &&(Time, BTreeSet<ValidatorIndex>)| {
@@ -131,11 +136,12 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// Stops all duties (engages the brake) and stores the `confirmed` validators, if there are any. These are the validators that enough
-    /// operators have reported as slashed. Returns true if this added a validator to the persistent `BrakeRecord`.
+    /// Stops all duties (engages the brake) if `confirmed` is not empty. `confirmed` lists the validators that enough operators have
+    /// reported as slashed. Returns true if the persistent `BrakeRecord` has changed.
     ///
-    /// While engaged, the brake also stores every slashing that the local beacon nodes show, even without reports from peers. The operator
-    /// can then acknowledge them all at once, although each report holds at most `MOST_REPORTED_SLASHINGS`.
+    /// While the brake is engaged, this stores the confirmed slashings, and also any unconfirmed ones that the local beacon nodes show.
+    /// Peers' reports are limited in length, so they may confirm only part of a mass slashing. Storing the rest lets the operator
+    /// acknowledge all of it at once.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

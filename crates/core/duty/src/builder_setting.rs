@@ -11,9 +11,12 @@ use qbft::PeerIndex;
 /// Whether a node accepts builder blocks, and where that setting came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuilderStance {
-    /// Set explicitly by the node's operator. Release 0.6.0 reports this variant even for a value that it adopted from its peers.
+    /// The node's operator has explicitly set whether to accept builder blocks. True if the node accepts them.
+    ///
+    /// A peer that runs release 0.6.0 reports this variant even if it only copied the setting from other nodes.
     Chosen(bool),
-    /// The operator has not set whether to accept builder blocks, so the node follows its peers. True if it accepts them.
+    /// The operator has not set whether to accept builder blocks, so the node accepts them if more than half of all operators have enabled
+    /// them explicitly. Holds true if the node currently accepts builder blocks.
     Followed(bool),
 }
 
@@ -34,8 +37,10 @@ pub struct BuilderSetting {
 }
 
 impl BuilderSetting {
-    /// Creates the tracker. `own` is the operator's setting. If it is unset, the node starts with the value that it `learned` from its
-    /// peers before the restart.
+    /// Starts tracking which of the cluster's nodes accept builder blocks.
+    ///
+    /// `own` is whether this node's operator has enabled or disabled them. If it is `None`, the node follows its peers. It then starts from
+    /// `learned`, the value that it had adopted from them before its last restart.
     pub fn new(me: PeerIndex, nodes: usize, own: Option<bool>, learned: bool) -> BuilderSetting {
         let stance = own.map_or(BuilderStance::Followed(learned), BuilderStance::Chosen);
         BuilderSetting { me, nodes, stances: [(me, stance)].into() }
@@ -46,12 +51,14 @@ impl BuilderSetting {
         self.stances[&self.me].is_on()
     }
 
-    /// Records a peer's builder setting. If this node's operator has not set one, this node follows its peers:
+    /// Records whether a peer accepts builder blocks. Unless this node's operator has chosen a setting, this node follows its peers:
     ///
-    /// - Builders are turned on once more than half of all operators have enabled them explicitly.
-    /// - They are turned off once at least half of the cluster is known not to have done so.
+    /// - It turns builder blocks on once more than half of all operators have enabled them explicitly.
+    /// - It turns them off once the peers that have disabled them, or left them unset, make up at least half of the cluster.
+    /// - Otherwise it keeps its current value.
     ///
-    /// A single peer must never be able to turn builders on, because a leader can steal a block's fees by claiming that a builder built it.
+    /// A single peer must never be able to turn them on. Builder blocks are exempt from the fee recipient check before Gloas, so a
+    /// consensus leader could pass off its own block as a builder's and keep the fees.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;
@@ -71,8 +78,8 @@ impl BuilderSetting {
         }
     }
 
-    /// Returns the nodes with builders disabled, if they prevent the others from reaching the threshold for a builder block. Empty if no
-    /// operator has enabled builders.
+    /// Returns the nodes that refuse to sign builder blocks, if there are so many that the rest cannot reach `threshold`. Otherwise the
+    /// result is empty. It is also empty if no operator has explicitly enabled builder blocks.
     pub fn blocking_nodes(&self, threshold: usize) -> BTreeSet<PeerIndex> {
         let refusing = self.nodes_without_builders();
         let leave_too_few = refusing.len() > self.nodes.saturating_sub(threshold);

@@ -18,15 +18,21 @@ use crate::{BeaconNodeId, Content, Head};
 pub(crate) use self::best_block::{Candidate, best_block};
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
-/// The timeout for attestation data when there are several beacon nodes. Until then, a beacon node that has not responded still counts in
-/// the vote on checkpoints, so that a fast one cannot outvote a slow one. Without finality, a response can take many seconds.
+/// The timeout for an attestation data request when this node has several beacon nodes. It is long because a response can take many seconds
+/// while the chain is not finalizing.
+///
+/// This node uses the source and target checkpoints that win a vote among its beacon nodes. A pending request counts as an undecided vote
+/// until it times out, so a fast beacon node cannot outvote a slow one.
 pub const CHECKPOINTS_TIMEOUT_MS: i64 = 30_000;
 
-/// How long to wait for the other beacon nodes after the first block, aggregate or contribution arrives.
+/// How many milliseconds to wait for a better response from other beacon nodes, after the first one returns a block, aggregate or sync
+/// contribution.
 pub const GRACE_MS: i64 = 100;
 
-/// How long to wait for a beacon node that is collecting builder bids, when another block is already available (Gloas). A beacon node may
-/// give builders a full second and only then build the block. The leader's first round ends 300 ms after this timeout.
+/// How long to wait for a beacon node that is still collecting builder bids, when another beacon node has already returned a block (Gloas).
+/// A beacon node may give builders a full second and only then build the block.
+///
+/// This leaves 300 ms to propose the block to the cluster before the first consensus round ends.
 pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
 /// The polling interval for payload attestation data.
@@ -89,15 +95,18 @@ pub fn contribution_worth(contribution: &SyncCommitteeContribution) -> usize {
     contribution.participants().len()
 }
 
-/// Whether to use this header without waiting for other beacon nodes. One beacon node that has verified the block outweighs any that have
-/// not yet.
+/// Returns true if `header` is not optimistic, so that it can be used without waiting for the other beacon nodes' responses. One beacon
+/// node that has verified the block outweighs any that have not yet.
 pub fn prefers_header(header: &BlockHeader) -> bool {
     !header.is_optimistic
 }
 
-/// The block whose header must be requested to fill in [`FetchInfo::is_optimistic`](crate::FetchInfo::is_optimistic), if any.
+/// Returns the block whose header must be requested to fill in [`FetchInfo::is_optimistic`](crate::FetchInfo::is_optimistic). That is the
+/// attested head if `content` is attestation data, or the parent if it is a block. `None` for other content, or if the head event
+/// `announced` already shows that block as verified.
 ///
-/// A beacon node should return no attestation data and no block while its head is optimistic, but some beacon nodes do.
+/// The check is needed because some beacon nodes return attestation data or blocks while their head is optimistic, although they should
+/// not.
 pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Root> {
     content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
 }
@@ -111,11 +120,12 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
     (Arc::new(built), None)
 }
 
-/// Whether this payload attestation data can no longer change, so that this node may propose it.
+/// Whether this payload attestation data can no longer change, so that this node may propose it in the cluster's consensus:
 ///
-/// "Blobs missing" is final when the attestation is due, because blobs may arrive until then. "Payload missing" is final halfway between
-/// the payload's own deadline and the attestation's. The margin is needed because the beacon node may still be importing the payload at its
-/// deadline.
+/// - If the payload and its blobs are both reported as present, the data is final at once.
+/// - If the blobs are missing, it is final when the payload attestation is due, because they may arrive until then.
+/// - If only the payload is missing, it is final halfway between the payload's deadline and the time when the attestation is due. The
+///   margin lets the beacon node finish importing a payload that arrived just in time.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
@@ -125,8 +135,8 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
     data.payload_present || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
-/// Returns when to poll for payload attestation data again. One poll falls exactly on the attestation's due time, because any response from
-/// then on is final.
+/// Returns when to poll the beacon node for payload attestation data again. That is after `PAYLOAD_POLL_MS`, or sooner if the payload
+/// attestation falls due in between. From that moment the data can no longer change, so there is no reason to wait longer.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
     let after_delay = now.plus_ms(PAYLOAD_POLL_MS);
@@ -137,8 +147,8 @@ pub(crate) fn payload_attestation_due(slot: Slot, window: &Window) -> Time {
     Time(window.slot_start(slot).0.saturating_add(window.spec().payload_attestation_due_ns()))
 }
 
-/// Returns true while it is still worth waiting for the block of `slot`. That is until shortly after the slot's payload attestations are
-/// due, when it becomes too late to make them.
+/// Whether to keep polling for payload attestation data, which a beacon node can return only once it has the block of `slot`. True until
+/// shortly after the slot's payload attestations are due, when it becomes too late to make them.
 pub(crate) fn may_block_still_come(slot: Slot, now: Time, window: &Window) -> bool {
     now < payload_attestation_due(slot, window).plus_ms(PAYLOAD_GRACE_MS)
 }

@@ -1,15 +1,19 @@
 //! Checks the node's clock against the machine's wall time, the peers' clocks and the head of the chain.
 //!
-//! The node keeps its own clock, which is set from wall time at startup. It is monotonic, and follows wall time only in small steps. The
-//! two diverge after the machine sleeps, or when wall time is set incorrectly. Measurements of the peers' clocks drive five decisions:
+//! The node keeps its own monotonic clock, which is set from wall time at startup and normally follows it only in small steps. The two
+//! diverge after the machine sleeps, or when wall time is set incorrectly.
 //!
-//! - The startup check for a rolled-back slashing database may rely on the clock once f + 1 peers are within a quarter of a slot of it, and
-//!   the head is recent.
-//! - The operator is warned if most peers are more than a second away from wall time or from the node's clock.
-//! - A block request waits until the slot is about to start by the clocks of a quorum of nodes.
-//! - The node's clock jumps forward to wall time if it is behind by less than a slot, and f + 1 peers agree with wall time.
-//! - The node restarts to reset its clock if it stays a slot or more away from wall time, unless most peers show that wall time is wrong.
-//!   This takes 10 seconds if f + 1 peers agree with wall time, and 90 otherwise.
+//! The peers' clocks show which one is right. With at most f faulty nodes, any f + 1 peers include an honest one. The measurements are used
+//! as follows:
+//!
+//! - **Trusting the clock.** At startup, the node checks whether its slashing protection database was rolled back. That check may rely on
+//!   the node's clock once f + 1 peers are within a quarter of a slot of it, and the chain head is recent.
+//! - **Warning.** The operator is warned if most peers are more than a second away from wall time or from the node's clock.
+//! - **Proposing.** A request for a block waits until the slot is about to start by the clocks of a quorum of nodes.
+//! - **Catching up.** The node's clock jumps forward to wall time if it is behind by less than a slot, and f + 1 peers agree with wall
+//!   time.
+//! - **Restarting.** If its clock stays a slot or more away from wall time, the node restarts to reset it, unless most peers show that wall
+//!   time is wrong. It waits 10 seconds first if f + 1 peers agree with wall time, and 90 otherwise.
 
 use std::collections::BTreeMap;
 
@@ -21,24 +25,25 @@ use crate::window::Window;
 /// The clock offset above which duties are missed and the operator is warned. A consensus round takes about this long.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// The lag behind the machine's wall time at which the node's monotonic clock jumps forward. Normally that clock is adjusted only
-/// gradually, and would need ten seconds to make up this much.
+/// How far the node's monotonic clock must fall behind the system clock before it may jump forward, in nanoseconds. Smaller lags are
+/// corrected gradually, which would take ten seconds for a lag of this size.
 const LAG_NS: i64 = 500_000_000;
 
-/// The interval, in seconds, at which the peers' clocks are remeasured while the node's own clock lags behind wall time, as after a short
-/// suspend. The node's clock may jump forward only once peers confirm wall time. The interval is counted in clock checks, which run once
-/// per second.
+/// The interval, in seconds, at which the peers' clocks are measured while the node's internal clock is behind the system clock, as after a
+/// short suspend.
+///
+/// The node needs these measurements to confirm that the system clock is right. Only then does it move its internal clock forward to match.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
 /// For how many seconds the node's own monotonic clock must stay a slot or more away from wall time before the node restarts to reset it.
 /// This gives an operator time to correct a wrongly set system clock. It is counted in clock checks, which run once per second.
 const COMPARISONS: u32 = 10;
 
-/// Replaces `COMPARISONS` if too few peers confirm that wall time is right. The node's own monotonic clock is set from wall time at
-/// startup. If the two stay a slot or more apart for this many seconds, the node restarts to reset its clock, unless most measured peers
-/// show that wall time is wrong.
+/// For how many seconds the node's monotonic clock must stay a slot or more away from the system clock before the node restarts to reset
+/// it, when too few peers confirm the system clock. With enough confirmations, the shorter `COMPARISONS` applies.
 ///
-/// The peers' clocks are measured as soon as the gap appears, and then once a minute.
+/// The node does not restart at all while most measured peers show that the system clock is wrong. Peers are measured as soon as the gap
+/// appears, and then once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -48,7 +53,7 @@ pub struct ClockSample {
     pub ahead_ns: i64,
     /// How far this machine's wall time was ahead of the node's monotonic clock when the sample was taken.
     pub wall_ahead_ns: i64,
-    /// Half the round trip of the measurement. That much of the difference may come from the network.
+    /// The uncertainty of `ahead_ns` due to network delay: half the round-trip time of the request that read the peer's clock.
     pub doubt_ns: i64,
 }
 
@@ -65,7 +70,8 @@ impl ClockSample {
     }
 }
 
-/// What to do after wall time was compared with the node's clock.
+/// What to do after comparing the system clock with the node's own monotonic clock, which is set from it at startup. The two can diverge,
+/// for example after the machine sleeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClockAction {
     Nothing,
@@ -74,7 +80,7 @@ pub(crate) enum ClockAction {
     Restart,
 }
 
-/// How far the node's own monotonic clock has diverged from the machine's wall time.
+/// Classifies the difference between the machine's system clock (wall time) and the monotonic clock that the node sets from it at startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
     /// The node's clock matches wall time, or is close enough for gradual adjustment to correct it.
@@ -82,7 +88,8 @@ enum Gap {
     Small,
     /// The node's clock is behind, by less than a slot.
     Lag,
-    /// The node's monotonic clock and the machine's wall time are a slot or more apart.
+    /// The node's own clock is a slot or more ahead of or behind the system clock. It is set from the system clock at startup, but does not
+    /// follow its jumps.
     Wide,
 }
 
@@ -102,25 +109,30 @@ impl Gap {
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     peers: BTreeMap<PeerIndex, PeerClock>,
-    /// How far wall time is ahead of the node's clock, in nanoseconds.
+    /// How far the machine's wall time is ahead of the node's own monotonic clock, in nanoseconds. The two start out equal, and diverge if
+    /// the machine sleeps or its time is changed.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// For how many consecutive checks `gap` has been unchanged, while the node's own monotonic clock and wall time are too far apart. Zero
-    /// while they are close (`Gap::Small`).
+    /// For how many seconds the node's internal clock has been out of step with the system clock. Zero while the two are close.
+    ///
+    /// The count restarts whenever the difference changes between a lag of less than a slot (`Gap::Lag`) and a gap of a slot or more
+    /// (`Gap::Wide`).
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
-    /// When f + 1 peers and the chain head first confirmed the node's clock. See `is_confirmed`.
+    /// When the node's clock was first found to be right: enough peers' clocks agreed with it, and the chain head was recent according to
+    /// it. `None` until then. See `is_confirmed`.
     confirmed_at: Option<Time>,
 }
 
 #[derive(Debug, Default)]
 struct PeerClock {
-    /// An upper bound of the distance between the peer's clock and the node's, from the latest measurement or timestamp.
+    /// The absolute offset between the peer's clock and this node's, in nanoseconds. It comes from the latest clock measurement, with the
+    /// measurement's uncertainty added, or from the timestamp of a later message.
     distance_ns: Option<u64>,
     sample: Option<ClockSample>,
-    /// Whether the peer's clock is closer to this machine's wall time than to the node's monotonic clock. `None` if the peer has not been
-    /// measured since the two local clocks diverged.
+    /// Shows which local clock is right when this machine's system clock (wall time) and the node's monotonic clock disagree. True if the
+    /// peer's clock is closer to wall time. `None` if the two agree, or if the peer has not been measured since they diverged.
     is_for_wall_time: Option<bool>,
 }
 
@@ -144,10 +156,12 @@ impl Clocks {
         );
     }
 
-    /// Records a peer's clock offset from the timestamp of one of its messages.
+    /// Records how far a peer's clock is ahead of this node's (negative if behind), as estimated from the timestamp in one of the peer's
+    /// messages.
     ///
-    /// This estimate is rough, because the message's unknown delay makes the peer's clock look earlier. So it only decides whether the peer
-    /// agrees with the node's clock (`agrees`), which the slashing database's rollback check needs. It is never used to adjust the clock.
+    /// The estimate is rough, because it ignores the message's delay. So it is never used to adjust this node's clock, only to tell whether
+    /// the two clocks roughly agree. The startup check for an outdated slashing DB needs to know that, because it uses the time to work out
+    /// what this node may already have signed.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
@@ -156,30 +170,34 @@ impl Clocks {
         self.head = Some(slot);
     }
 
-    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns. Only `is_for_wall_time` is kept.
+    /// Forgets a disconnected peer's clock offset, because its clock may be adjusted before it returns.
     ///
-    /// If the node's own monotonic clock stays far from wall time, the node restarts to adopt wall time, unless peers show that wall time
-    /// is wrong. `is_for_wall_time` is that evidence. If a short network outage erased it, the node would adopt the wrong time.
+    /// One fact is kept: whether the peer agreed more with this machine's system clock or with the node's internal clock. If these clocks
+    /// stay far apart, the node restarts to adopt the system time, unless the peers show that the system time is wrong. Without the kept
+    /// fact, a short network outage could make the node adopt a wrong time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
         }
     }
 
-    /// Whether the peer's clock agrees with the node's.
+    /// Whether the peer's clock is known to be within a quarter of a slot of this node's clock. `window` provides the slot duration.
     pub(crate) fn agrees(&self, peer: PeerIndex, window: &Window) -> bool {
         let distance_ns = self.peers.get(&peer).and_then(|clock| clock.distance_ns);
         distance_ns.is_some_and(|distance_ns| distance_ns <= tolerance_ns(window).unsigned_abs())
     }
 
-    /// Returns true if more than f peers agree with the node's clock.
+    /// Returns true if more than `faults` peers have clocks within a quarter of a slot of this node's. `faults` is the number of malicious
+    /// nodes tolerated, so at least one of those peers is honest.
     pub(crate) fn is_plausible(&self, faults: usize, window: &Window) -> bool {
         self.peers.keys().filter(|peer| self.agrees(**peer, window)).count() > faults
     }
 
-    /// Whether the peers and the chain confirm that the node's clock is right. More than `faults` peers must agree with it, so that one of
-    /// them is honest. By that clock, the head must also be neither in the future nor more than an epoch old, since either suggests a wrong
-    /// clock.
+    /// Whether the peers and the chain confirm that the node's clock is right. Both of these must hold:
+    ///
+    /// - More than `faults` peers agree with the clock. `faults` is the number of faulty nodes tolerated, so one of those peers is honest.
+    /// - The chain head is neither in the future nor more than an epoch old. This is measured from `now`, the node's own time, which
+    ///   `window` converts to a slot.
     fn is_confirmed(&self, faults: usize, now: Time, window: &Window) -> bool {
         let present = window.slot_at(now).0;
         let oldest = present.saturating_sub(window.spec().slots_per_epoch);
@@ -187,10 +205,11 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// Returns when the peers and the chain head first confirmed the node's clock (see `is_confirmed`), or `None` if they have not yet.
+    /// Returns when the node's clock was first found to agree with the peers' clocks and the chain head, or `None` if that has not happened
+    /// yet.
     ///
-    /// The confirmation never expires. The node keeps its own monotonic clock, which does not follow jumps of the system clock. It only
-    /// jumps forward, to a time that peers confirm.
+    /// The confirmation never expires. The node keeps its own internal clock, which does not follow a sudden change of the system clock. It
+    /// only jumps forward, to a time that peers confirm.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);
@@ -198,13 +217,17 @@ impl Clocks {
         self.confirmed_at
     }
 
-    /// Whether the peers and the chain head have ever confirmed the node's clock.
+    /// Whether the node's clock has been confirmed at any time since startup. That takes f + 1 peers with similar clocks, and a chain head
+    /// that is recent by this clock (see `is_confirmed`).
     pub(crate) fn has_been_confirmed(&self) -> bool {
         self.confirmed_at.is_some()
     }
 
-    /// Whether most measured peers show that a local clock is wrong. A peer counts if it disagrees with the node's monotonic clock, or with
-    /// the machine's wall time, which a validator client uses. False if fewer than `needed` peers have been measured.
+    /// Whether the peers' clocks show that the local time is wrong. True if the clocks of at least `needed` peers have been measured, and
+    /// most of them differ from the local time by more than a second (`WARNING_NS`).
+    ///
+    /// There are two local times: the node's internal clock, and the system clock, which the validator client uses. A peer counts if it
+    /// differs from either one.
     pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
         let offsets =
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
@@ -228,10 +251,11 @@ impl Clocks {
         lead_ns.unwrap_or(0).max(0)
     }
 
-    /// Records how far wall time is ahead of the node's clock, and returns what to do about it. Called once a second.
+    /// Records how far the machine's wall time is ahead of the node's own monotonic clock, and returns what to do about it. Called once a
+    /// second. `faults` is the number of faulty nodes tolerated.
     ///
-    /// The peers show which of the two is right. After the machine has slept, the node's clock is behind theirs. If wall time was set
-    /// incorrectly, only wall time differs from theirs, and the node must not adopt it.
+    /// The peers' clocks show which of the two is right. After the machine has slept, the monotonic clock is behind theirs. If wall time
+    /// was set incorrectly, only wall time differs from theirs, and the node must not adopt it.
     pub(crate) fn compare_wall_time(
         &mut self,
         wall_ahead_ns: i64,
@@ -261,8 +285,10 @@ impl Clocks {
         }
     }
 
-    /// Decides whether the node's monotonic clock, which has fallen behind the machine's wall time, may jump forward to it. This needs f +
-    /// 1 peers to confirm wall time. To the engine, such a jump looks as if the process had been suspended.
+    /// Decides what to do when the node's internal clock has fallen behind the system clock, as after a short suspend.
+    ///
+    /// If more than `faults` peers agree with the system clock, the internal clock is to jump forward to it. To the duty engine, that looks
+    /// as if the process had been suspended. Until then, the node periodically measures the peers' clocks again.
     fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();

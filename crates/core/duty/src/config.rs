@@ -22,9 +22,9 @@ pub struct Config {
     pub peers: usize,
     /// The number of partial signatures needed for a group signature.
     pub threshold: usize,
-    /// The consensus rules that the cluster uses.
+    /// The QBFT settings: who leads each round, how long rounds last, and how proposals are sent between nodes.
     pub rules: ConsensusRules,
-    /// This node's beacon nodes.
+    /// The role of each of this node's beacon nodes, and how many of them must agree on the source and target checkpoints.
     pub beacon_nodes: BeaconRules,
     /// The cluster's validators.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
@@ -36,7 +36,8 @@ pub struct Config {
     pub builders: BuilderList,
     /// Identifies this process. Must be random, or at least never reused by another process.
     pub nonce: [u8; 16],
-    /// Whether the operator vouches that the ledger is the most recent copy.
+    /// Whether the operator vouches that the slashing protection database has everything that this node has signed, and is not an older
+    /// copy. If so, the node signs after startup without waiting for its peers to confirm that.
     pub trusts_ledger: bool,
     /// How many consecutive epochs must pass without an attestation from any validator before this node signs. Zero unless a doppelganger
     /// check is pending.
@@ -44,8 +45,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Whether the cluster has a builder list that applies in this fork. If so, every node accepts bids, even one with `builder-api` off
-    /// (`takes_builders`).
+    /// Whether the operators have agreed on a non-empty list of builders, and `fork` is Gloas or later. If so, this node accepts builder
+    /// bids even if its own `builder-api` setting is off.
     pub(crate) fn lists_builders(&self, fork: Fork) -> bool {
         fork >= Fork::Gloas && !self.builders.builders.is_empty()
     }
@@ -70,7 +71,7 @@ pub struct ValidatorConfig {
 const PREVIOUS_RECIPIENT_EPOCHS: u64 = 2;
 
 impl ValidatorConfig {
-    /// Creates the config for a validator whose blocks may pay only `fee_recipient`. No earlier address is still accepted.
+    /// Creates the config for a validator whose blocks may pay only `fee_recipient`, with an empty list of previous recipients.
     pub fn paying(fee_recipient: Address) -> ValidatorConfig {
         ValidatorConfig { fee_recipient, previous_recipients: Vec::new() }
     }
@@ -82,14 +83,16 @@ impl ValidatorConfig {
         self.previous_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
-    /// Allows blocks to pay `published` until the end of `epoch`, because already published proposer preferences contain that address.
+    /// Also accepts `published` as a fee recipient until the end of `epoch`. Use this for an address that the validator has already
+    /// announced to builders in its proposer preferences, since their bids will pay that address.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
             self.previous_recipients.push((published, epoch));
         }
     }
 
-    /// The addresses that a block of the epoch may pay.
+    /// Returns the fee recipients that are valid for this validator's blocks in `epoch`. These are the current one and any recently
+    /// replaced ones, which stay valid while nodes and builders catch up with a change.
     pub fn recipients_in(&self, epoch: Epoch) -> Vec<Address> {
         let previous = self.previous_recipients.iter().filter(|(_, last)| *last >= epoch);
         previous.map(|(address, _)| *address).chain([self.fee_recipient]).collect()

@@ -1,18 +1,21 @@
 //! Doppelganger protection: checks that no other client is still attesting with keys that were split for the cluster.
 //!
-//! The ledger cannot see such a client. So the node signs no attestations or blocks until its beacon node has seen no attestation from the
-//! validators for several consecutive epochs.
+//! This node's slashing protection database cannot see such a client. So the node signs no attestations or blocks until its beacon node has
+//! seen no attestation from the validators for several consecutive epochs.
 //!
-//! The check also ends when f + 1 peers sign attestations. One of them is honest, so it has finished its own check or its operator has
-//! disabled it. From then on the cluster's own attestations appear on chain, and this node would wait forever.
+//! The check also ends when f + 1 peers sign attestations, where f is the number of faulty nodes tolerated. One of them is honest, so it
+//! has passed or disabled its own check. The cluster's own attestations then appear on chain, so this node would otherwise wait forever.
 //!
-//! A node restored from a backup also runs the check, because a resharing may have replaced its key shares. A resharing gives the old
-//! shares a last epoch in which they may sign, but an earlier backup does not contain that limit.
+//! # After a restore from backup
 //!
-//! For a restored node, f + 1 signing peers are not enough, because those peers may be honest but have the same outdated shares. It needs
-//! verified signatures from a threshold of peers. That many can already sign for the validators without this node, so it adds no risk by
-//! joining them. A peer that has stored a last epoch for its shares does not count: it will stop then, whereas this node would keep
-//! signing.
+//! A restored node also runs the check, because its key shares may be outdated. If the cluster has replaced them since the backup, the node
+//! does not know that it must stop signing with them.
+//!
+//! Here f + 1 signing peers are not enough, because honest peers may have the same outdated shares. The node needs verified signatures from
+//! a threshold of peers. That many can already sign without it, so joining them adds no risk.
+//!
+//! A peer that is about to switch to new shares does not count towards that threshold. It will stop using the old shares, whereas this node
+//! would carry on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +40,7 @@ pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
 /// The state of a doppelganger check in progress. It blocks signing until no other client appears to be using the validators' keys.
 #[derive(Debug)]
 pub struct DoppelgangerCheck {
-    /// How many consecutive epochs must pass without an attestation.
+    /// How many consecutive epochs must pass with no attestation from any of the cluster's validators before this node may sign.
     needed_epochs: u64,
     quiet_epochs: u64,
     /// The epoch to check next.
@@ -49,14 +52,19 @@ pub struct DoppelgangerCheck {
     signing_peers: BTreeSet<PeerIndex>,
     /// Whether the node was restored from a backup.
     pub(crate) is_restored: bool,
-    /// For each peer, the latest slot in which one of its partial attestation signatures was picked for verification. A restored node
-    /// verifies these to learn whether peers still use the same set of key shares. This map limits that work to one signature per peer and
-    /// slot.
+    /// For each peer, the latest slot in which one of its partial attestation signatures was picked for verification. This limits the work
+    /// to one signature per peer and slot.
+    ///
+    /// A node restored from a backup verifies such samples against the public key shares in its cluster lock. A valid signature shows that
+    /// the peer still uses the same set of key shares as the backup.
     sampled: BTreeMap<PeerIndex, Slot>,
-    /// For each peer, the latest epoch in which it signed with its key share from this node's cluster lock.
+    /// For each peer, the latest epoch in which one of its partial signatures verified against the public key share in this node's cluster
+    /// lock. That shows that no resharing has moved the peer to newer key shares than this node's.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers whose signatures do not count towards ending a restored node's check, because they may have stored an expiry epoch for
-    /// their key shares. Such a peer will stop signing with those shares. This node's backup has no expiry epoch, so it would continue.
+    /// The peers that may be about to switch to new key shares.
+    ///
+    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock, which shows that
+    /// its own are still current. These peers do not count. They may stop using the old shares, whereas this node would not know to stop.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -65,11 +73,14 @@ pub struct DoppelgangerCheck {
 pub enum DoppelgangerEnd {
     /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
     Quiet,
-    /// Enough peers are signing attestations. The cluster's own attestations will now appear on chain, so waiting for epochs without any
-    /// would never end.
+    /// The check ended because enough peers are signing attestations. The cluster's own attestations now appear on chain, so the node would
+    /// never see an epoch without any.
     ///
-    /// This normally takes f + 1 peers, so that an honest one is past its own check. A node restored from a backup needs a threshold of
-    /// peers, because a smaller group may have the same outdated key shares as it has.
+    /// Normally f + 1 peers are enough, where f is the number of faulty nodes tolerated. One of them is honest, and has passed or disabled
+    /// its own check.
+    ///
+    /// A node restored from a backup waits for as many peers as the signing threshold, because a smaller group could have the same outdated
+    /// key shares as it does.
     PeersSign,
 }
 
@@ -121,22 +132,23 @@ impl DoppelgangerCheck {
         self.quiet_epochs >= self.needed_epochs
     }
 
-    /// Records that a peer has sent partial attestation signatures. `faults` is f, the number of faulty nodes tolerated.
+    /// Records that a peer has sent partial attestation signatures. `faults` is the number of faulty nodes tolerated.
     ///
-    /// Returns true if the check is over because more than f peers are signing. One of them is honest, and its check covered the same
-    /// validators.
+    /// Returns true if the doppelganger check is over because more than `faults` peers are signing. One of them is honest and runs the same
+    /// validators, so this node can rely on that peer's doppelganger check.
     ///
-    /// Always false after a restore, when the check must also show that this node's key shares are current. See `note_verified_peer`.
+    /// Always false if this node was restored from a backup. It must then also learn that its key shares have not been replaced: see
+    /// `note_verified_peer`.
     pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, faults: usize) -> bool {
         self.signing_peers.insert(peer);
         !self.is_restored && self.signing_peers.len() > faults
     }
 
-    /// Returns true if the peer's partial attestation signature for `slot` should be verified, which happens at most once per peer and
-    /// slot.
+    /// Returns true if the peer's partial attestation signature for `slot` should be verified. To limit the work, this is true at most once
+    /// per peer and slot.
     ///
-    /// Only a node restored from a backup does this. Its key shares may have been replaced since the backup, and a valid signature shows
-    /// that the peer still uses the same set of shares.
+    /// Always false unless this node was restored from a backup. A restored node's key shares may have been replaced since, and a valid
+    /// signature shows that the peer still uses the same set of shares.
     pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
         let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
         if is_due {
@@ -150,24 +162,28 @@ impl DoppelgangerCheck {
     /// Returns true if the doppelganger check is over, because `threshold` peers have done so in `epoch`. Those peers can already sign for
     /// the validators on their own, so it is safe for this node to join them.
     ///
-    /// Peers in `doubted` do not count. They may be due to stop using these shares after a resharing that this node missed.
+    /// Peers passed to `doubt_peers` do not count. They may be about to switch to new key shares that this node does not know about.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers whose signatures do not count towards ending a restored node's check. These peers have stored an expiry epoch for
-    /// their key shares, or have not reported their cluster lock yet.
+    /// Sets the peers that may be about to switch to new key shares. These are the peers whose shares have an expiry epoch, and those that
+    /// have not yet reported which cluster lock they use.
     ///
-    /// Such a peer may be about to switch to new shares. This node's backup has no expiry epoch, so it would keep signing with the old
-    /// ones.
+    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock, which shows that
+    /// its own are still current. These peers do not count. The backup has no expiry epoch, so this node would keep using the old shares
+    /// after they had stopped.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for duties that the doppelganger check holds back. The check blocks attestations at the slashing
-    /// protection step, so it reuses a slashing protection reason, for all kinds of duty.
+    /// Returns the reason to report for a duty that the doppelganger check holds back.
+    ///
+    /// The check blocks attestations at the slashing protection step, so it reuses that step's reasons. A node restored from a backup
+    /// reports `LedgerUnwitnessed` (the slashing DB is not yet confirmed to be up to date). Any other node reports `LedgerRefused` (the
+    /// slashing DB refused to sign).
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }

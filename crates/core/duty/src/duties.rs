@@ -18,10 +18,13 @@ const MAX_REQUESTS: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// The duties that are waiting for a timer or for slashing protection, or that hold a validator client's request. Only this small set
-    /// is scanned for timers and requests. Any mutable access to a duty also adds it, until `is_quiet` next prunes the set.
+    /// The duties that may be waiting for a timer or for slashing protection, or may hold a validator client's request. For speed, only
+    /// this small set is scanned for timers and requests.
+    ///
+    /// A duty is added whenever it is borrowed mutably, since it might then start waiting. `is_quiet` removes those that are not waiting.
     waiting: BTreeSet<Duty>,
-    /// When the next timer fires. `None` after a change, until it is computed again.
+    /// The cached time of the earliest timer of any duty, before which nothing is due. Reset to `None` whenever a duty may have been
+    /// modified, and recomputed by `is_quiet`.
     quiet_until: Option<Time>,
 }
 
@@ -62,10 +65,10 @@ impl Duties {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// Returns the duties in the `waiting` set that match the predicate `is_meant`. For speed, other duties are not searched.
+    /// Returns the waiting duties for which `is_meant` returns true. A duty is waiting if it has a pending timer, slashing protection check
+    /// or validator client request.
     ///
-    /// That set has every duty that is waiting for a timer or for slashing protection, or that holds a validator client's request. It also
-    /// has any duty modified since the set was last pruned.
+    /// Recently modified duties may also be returned, even if they are not waiting. For speed, no other duties are searched.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
@@ -91,7 +94,7 @@ impl Duties {
         has_room
     }
 
-    /// Removes and returns the requests that wait for the duty.
+    /// Removes and returns the validator client requests that `hold` stored for this duty, so that the caller can respond to them.
     pub(crate) fn release(&mut self, duty: Duty) -> Vec<(RequestId, ClientQuery)> {
         self.get_mut(&duty).map(|state| std::mem::take(&mut state.requests)).unwrap_or_default()
     }
@@ -113,7 +116,8 @@ impl Duties {
         }
     }
 
-    /// Clears the cache, so that the timers of all duties are rescanned.
+    /// Discards the cached results of scanning the duties for timers, so that the next scan looks at every duty again. The simulator uses
+    /// this to check that the caches do not change the engine's behaviour.
     pub(crate) fn forget_cached_times(&mut self) {
         self.waiting = self.all.keys().copied().collect();
         self.quiet_until = None;
@@ -144,12 +148,14 @@ impl Duties {
         times.min().unwrap_or(Time(i64::MAX))
     }
 
-    /// Checks the invariant that every waiting duty is in the `waiting` set.
+    /// Checks an invariant: the `waiting` set contains every duty that is waiting for a timer or for slashing protection, or that holds a
+    /// validator client's request. Only that set is scanned for timers and requests, so a duty that is missing from it would be overlooked.
     pub(crate) fn knows_waiting(&self) -> bool {
         self.all.iter().all(|(duty, state)| !state.is_waiting() || self.waiting.contains(duty))
     }
 
-    /// Checks the invariant that the cached deadline matches the earliest timer.
+    /// Checks the invariant that `quiet_until`, the cached time of the next duty timer, is either unset or equal to a freshly computed one.
+    /// `window` provides the slot timing for that computation.
     pub(crate) fn knows_deadline(&self, window: &Window) -> bool {
         self.quiet_until.is_none_or(|until| until == self.first_timer(window))
     }
@@ -175,7 +181,10 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Stores the values that peers' messages refer to for this duty, within the limits of `ValueStore::keep`.
+    /// Stores the consensus values, such as blocks, that a peer sent for this duty. Fails if that would exceed a peer's memory quota.
+    ///
+    /// `namer` returns the peer to charge for a value: the first one that signed its hash. That need not be the sender, who may only be
+    /// forwarding the value.
     pub(crate) fn keep(
         &mut self,
         duty: &Duty,

@@ -37,7 +37,7 @@ pub enum DutyKind {
     ProposerPreferences = 15,
     /// Sign the payload of a block that the proposer built itself (Gloas).
     Payload = 16,
-    /// Authorize a proposer's requests to builders (Gloas).
+    /// Sign the authorisations that prove to builders that a request for a payload comes from the proposer (Gloas).
     BuilderRequests = 17,
 }
 
@@ -67,7 +67,7 @@ impl DutyKind {
         self as u8
     }
 
-    /// Returns the kind with this wire number, or `None` if the number is deprecated or unknown.
+    /// Returns the kind that `number` stands for in peer-to-peer messages, or `None` if the number is deprecated or unknown.
     pub fn from_number(number: i64) -> Option<DutyKind> {
         DutyKind::ALL.into_iter().find(|kind| i64::from(kind.number()) == number)
     }
@@ -109,7 +109,7 @@ impl DutyKind {
 }
 
 impl DutyKind {
-    /// Whether two different signatures for the duty are slashable, so that a signature needs the ledger's permit.
+    /// Whether signing two different messages for the duty is slashable. If so, the node needs the slashing DB's permission to sign.
     pub const fn is_slashable(self) -> bool {
         matches!(self, DutyKind::Proposer | DutyKind::Attester)
     }
@@ -121,7 +121,8 @@ impl DutyKind {
         matches!(self, DutyKind::Attester | DutyKind::PayloadAttestation)
     }
 
-    /// Whether a running cluster collects partial signatures for this kind of duty.
+    /// Whether nodes exchange partial signatures for this kind of duty in normal operation. False for `Signature` (key ceremonies only),
+    /// `BuilderRegistration` (signed in advance) and `InfoSync` (nothing to sign).
     pub const fn is_signed(self) -> bool {
         !matches!(self, DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync)
     }
@@ -148,7 +149,8 @@ impl Duty {
         Duty { slot, kind }
     }
 
-    /// Returns the offset that rotates the leader: the slot plus the kind's wire number (docs/protocol/wire.md 4.4).
+    /// Returns by how many positions the order of consensus leaders is rotated for this duty, so that nodes take turns at leading. It is
+    /// the slot plus `DutyKind::number` (docs/protocol/wire.md 4.4).
     pub const fn leader_offset(self) -> u64 {
         self.slot.0.wrapping_add(self.kind.number() as u64)
     }

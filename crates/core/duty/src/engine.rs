@@ -63,7 +63,7 @@ use crate::{
 /// The maximum number of concurrent worker jobs. Submissions beyond this are rejected.
 const MAX_JOBS: usize = 4_096;
 
-/// How many slots the engine waits for a job before it assumes that the worker lost it.
+/// How many slots the duty engine waits for a background job, which verifies or combines signatures, before it treats the job as lost.
 const JOB_TIMEOUT_SLOTS: u64 = 2;
 
 /// Counts of the items that an engine keeps in memory. All are bounded by live duties × peers × validators.
@@ -73,7 +73,7 @@ pub struct Holdings {
     pub epochs: usize,
     /// The number of duties that have a consensus instance.
     pub agreements: usize,
-    /// The total number of values that the consensus instances hold.
+    /// The number of consensus values (candidate data to sign, such as blocks) stored for all duties.
     pub values: usize,
     /// Total encoded size of the consensus values, in bytes.
     pub bytes: usize,
@@ -102,35 +102,39 @@ pub struct OpenDuty {
     pub decided_block: Option<Root>,
 }
 
-/// The deterministic state machine that runs all of a node's duties, from their start to their publication.
+/// The deterministic state machine that runs all of a node's duties, from their start to their publication. The caller passes each event to
+/// [`step`](Engine::step) as an input, and performs the I/O that the outputs request.
+///
+/// # Startup
+///
+/// 1. Create the engine with [`new`](Engine::new).
+/// 2. If the previous run saved a record of what the peers signed, pass it to [`remembering`](Engine::remembering) before any input. Peers
+///    rely on that record to detect that their slashing DB is outdated.
+/// 3. Pass in [`Input::Tick`], which makes the engine request the duties.
+/// 4. Pass in the rest of the saved state: the record of slashed validators ([`Input::Brake`]), changed fee recipients
+///    ([`Input::FeeRecipients`]), and aggregator selection proofs ([`Input::Partials`]).
 ///
 /// # What the caller must do
 ///
-/// 1. Create the engine with [`new`](Engine::new). If an earlier process stored the peers' watermarks (the highest epochs and slots that
-///    they signed), pass them to [`remembering`](Engine::remembering) before the first step.
-/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored record of slashed validators as
-///    [`Input::Brake`], changed fee recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process stored as
-///    [`Input::Partials`].
-/// 3. Pass every event to [`step`](Engine::step), and execute the outputs in order. Sign each consensus message addressed to all peers, and
-///    feed it back as [`Input::Consensus`] before the next event.
-/// 4. After every event, read [`deadline`](Engine::deadline) again, and step with [`Input::Tick`] at that time if nothing else has
-///    happened.
-///
-/// Respond to each output with the input given in its documentation, even after a failure. The engine has no timeout for [`Output::Fetch`],
-/// [`Output::CheckBlock`], [`Output::CheckLiveness`], [`Output::Consult`] and [`Output::Permit`], so a missing response can stall the duty
-/// or the doppelganger check.
-///
-/// The engine relies on the caller to authenticate the peer named in an input, to verify the signatures of consensus messages and their
-/// justifications, and to give each validator client request a new [`RequestId`]. The hash, bytes and content of a [`Value`](crate::Value)
-/// must match each other. Partial signatures need not be verified beforehand.
+/// - Execute the outputs in order.
+/// - Sign each consensus message addressed to all peers, and feed it back as [`Input::Consensus`] before the next event.
+/// - After every event, read [`deadline`](Engine::deadline) again. Pass in [`Input::Tick`] at that time if nothing else has happened.
+/// - Respond to each output with the input given in its documentation, even after a failure. A missing response can stall the duty or the
+///   doppelganger check. The engine has no timeout for beacon node queries ([`Output::Fetch`], [`Output::CheckBlock`],
+///   [`Output::CheckLiveness`]) or slashing DB queries ([`Output::Consult`], [`Output::Permit`]).
+/// - Authenticate the peer named in an input, and verify the signatures of consensus messages and their justifications. Partial signatures
+///   need not be verified beforehand.
+/// - Give each validator client request a new [`RequestId`].
+/// - Ensure that the hash, bytes and content of each consensus [`Value`](crate::Value) match each other.
 ///
 /// # What the engine promises
 ///
-/// - It performs no I/O and reads no clock. The same configuration, stored watermarks, inputs and times give the same outputs.
-/// - It sends a partial signature of an attestation or a block only after [`Input::Permitted`] has granted that signing root.
+/// - It performs no I/O and reads no clock. The same configuration, saved state, inputs and times give the same outputs.
+/// - It sends a partial signature of an attestation or a block only after the slashing DB has allowed that signing root
+///   ([`Input::Permitted`]).
 /// - It responds to each validator client request with an [`Output::Respond`], which is a rejection if the request timed out.
-/// - It abandons a worker's job two slots after the slot in which the job started, and ignores a later result.
-/// - It sends no votes for a slot that started before the engine was created, since an earlier process may have voted in that slot.
+/// - It abandons a job that verifies or combines signatures two slots after the slot in which the job started, and ignores a later result.
+/// - It sends no consensus votes for a slot that started before the engine was created, since the previous run may have voted in that slot.
 pub struct Engine {
     config: Config,
     window: Window,
@@ -150,8 +154,8 @@ pub struct Engine {
     /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
     doppelganger_ended: Option<(Slot, Reason)>,
     brake: Brake,
-    /// True while more than f peers indicate that this node's key shares have been replaced. The node then signs no attestations or blocks.
-    /// Set by [`Input::SharesContradicted`].
+    /// True while more peers than the cluster tolerates as faulty indicate that a resharing has replaced this node's key shares. The node
+    /// then signs no attestations or blocks. Set by [`Input::SharesContradicted`].
     are_shares_contradicted: bool,
     duties: Duties,
     /// True if a duty's request to slashing protection was postponed because signing was paused, for example after a slashing or during a
@@ -160,12 +164,14 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
-    /// For each duty kind, how many times its next consensus instance doubles the base round timeout from the start. The timeout doubles
-    /// when rounds keep timing out. Carrying the count over saves each instance from losing the same rounds on a slow network.
+    /// For each duty kind, the round timeout that its next consensus instance starts with, as a number of doublings of the base timeout.
+    /// The timeout doubles when rounds keep timing out. Carrying it over means that on a slow network, each instance need not lose rounds
+    /// until its timeout is long enough.
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
-    /// The versions, protocols and block types that the nodes have in common, as last agreed through Charon's priority protocol.
+    /// The versions, protocols and block types that the nodes last agreed they have in common. They negotiate these by exchanging ranked
+    /// lists of what each supports, which Charon calls the priority protocol.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
     /// The running jobs, each with the slot in which it started.
@@ -173,13 +179,15 @@ pub struct Engine {
     next_job: u64,
     swept: Slot,
     rollback: RollbackCheck,
-    /// The peers that are running two processes at once.
+    /// The peers for which two node processes are currently running with the same identity key. Kept so that the start and end of each case
+    /// are reported only once.
     duplicated_peers: BTreeSet<PeerIndex>,
 }
 
 /// A signature verification or combination that the engine has handed to a worker. Holds what the engine needs to process the result.
 enum Job {
-    /// Combining the duty's partial signatures. Each entry of `assignments` identifies one signature, by validator and sync subcommittee.
+    /// Combining the duty's partial signatures into complete ones. `assignments` names the validator (and sync subcommittee, if any) of
+    /// each signature to produce. `since` is when the job started.
     Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
     /// Verifying a submission of the validator client.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
@@ -187,9 +195,11 @@ enum Job {
     Randao { request: RequestId, slot: Slot, key: GroupKey, partial: Box<Partial> },
     /// Verifying complete selection proofs found in a peer's aggregates or contributions.
     Proofs(Vec<proofs::ShownProof>),
-    /// Verifying that a peer signs with its key share from this node's cluster lock.
+    /// Verifying one of a peer's partial attestation signatures from `epoch` against its public key share in this node's cluster lock. A
+    /// node restored from a backup does this to learn whether its key shares are still current.
     Share { peer: PeerIndex, epoch: eth::Epoch },
-    /// Verifying the partial selection proofs in the validator client's request for complete proofs.
+    /// Verifying the aggregator selection proofs that the validator client signed with this node's key shares. The client submits these
+    /// partial proofs to get the cluster's combined proofs in return.
     Selections {
         request: RequestId,
         selection_request: SelectionRequest,
@@ -453,7 +463,8 @@ impl Engine {
         self.schedule.evict(&self.window, now);
     }
 
-    /// Abandons timed-out jobs: rejects the requests that wait for them, and retries signature combination.
+    /// Abandons the signature verification and combination jobs that workers have not finished in time. Rejects any validator client
+    /// request that is waiting for such a verification, and retries each combination.
     fn abandon_jobs(&mut self, out: &mut Vec<Output>) {
         let slot = self.window.slot_at(self.now);
         let over = self.jobs.iter().filter(|(_, (since, _))| slot.0 >= since.0 + JOB_TIMEOUT_SLOTS);

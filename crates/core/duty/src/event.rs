@@ -24,7 +24,7 @@ pub enum EngineEvent {
     Started(Duty),
     /// A round timed out.
     RoundTimeout {
-        /// The duty.
+        /// The duty whose consensus round timed out.
         duty: Duty,
         /// The round that ended.
         round: Round,
@@ -33,9 +33,10 @@ pub enum EngineEvent {
         /// What the round was still waiting for.
         missing: qbft::Missing,
     },
-    /// This node requested to skip a round. The round ends early only if a quorum requests it.
+    /// This node asked its peers to end a consensus round before the QBFT timer expires. The round ends early only if a quorum of nodes
+    /// asks.
     SkipRequested {
-        /// The duty.
+        /// The duty whose consensus round this node wants to skip.
         duty: Duty,
         /// The consensus round that this node asked its peers to end early.
         round: Round,
@@ -44,9 +45,11 @@ pub enum EngineEvent {
         /// Why this node wants to skip the round.
         cause: SkipCause,
     },
-    /// The cluster's protocol is known for the first time, or has changed.
+    /// Lists the peers that support only Charon's protocol, and the nodes that do not sign blinded blocks. Emitted when these are first
+    /// known, and when they change.
     Protocol(ClusterProtocol),
-    /// The result of the beacon node health review, which runs once per slot. Events for any changes follow.
+    /// A snapshot of the health of the cluster's beacon nodes, taken once per slot. If it shows changes, `BeaconNode`, `Split` or
+    /// `Exposure` events follow.
     BeaconNodes(Arc<Overview>),
     /// The condition of one of this node's beacon nodes has changed.
     BeaconNode {
@@ -58,7 +61,8 @@ pub enum EngineEvent {
     /// The cluster's beacon nodes disagree on the checkpoints. Each `Side` is a group that reports the same ones. Also emitted when a node
     /// moves to another group. An empty list means that the split is over.
     Split(Vec<Side>),
-    /// The cluster's exposure to a bug in a single client has changed.
+    /// The cluster's client diversity risk has changed. Holds the new assessment of which consensus or execution clients could, through a
+    /// bug, stop the cluster or make it attest to an invalid fork.
     Exposure(Exposure),
     /// The cluster reached consensus on the duty's value.
     Decided {
@@ -73,61 +77,66 @@ pub enum EngineEvent {
         /// Nanoseconds since this node started the instance, or `None` if it never did.
         duration_ns: Option<i64>,
     },
-    /// This node has learned which leader originally chose the decided block. That may not be the deciding round's leader, because QBFT can
-    /// force a leader to re-propose an earlier block.
+    /// Reports which node, as consensus leader, first proposed the block that the cluster agreed on. This may not be the leader of the
+    /// final round, because QBFT can force a leader to re-propose an earlier round's block.
     BlockChosen {
         /// The proposer duty.
         duty: Duty,
         /// The leader that chose the block.
         leader: PeerIndex,
     },
-    /// A block was decided, and this node saw which leader proposed it.
+    /// The cluster agreed on a block. Names the node that proposed it as consensus leader. Not emitted if this node missed that leader's
+    /// proposal message.
     BlockLed {
-        /// The duty.
+        /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
         /// The consensus leader that proposed the block, and the node that should have led according to the leader rotation.
         lead: Lead,
     },
-    /// This node needs a value that votes refer to, and no peer sent it on request. The duty continues if the value still arrives.
+    /// Consensus messages refer to a value, such as a block, by its hash, and no peer sent the value when this node requested it. The duty
+    /// continues if the value arrives later.
     ValueMissing {
-        /// The duty.
+        /// The duty whose proposed data, such as a block, this node could not get from its peers.
         duty: Duty,
         /// The hash of the consensus value that no peer sent.
         value: Hash,
-        /// The peers that delivered votes for the value but did not respond to the request for it.
+        /// The peers that sent this node consensus votes for the hash `value`, but did not respond when asked for the data with that hash.
         senders: Vec<PeerIndex>,
     },
-    /// Peers did not see this node's signed block on chain in time, so this node sent one of them the full block to publish.
+    /// This node sent a peer the full version of a block that it had built, for the peer to publish. Peers had reported that the block was
+    /// not on chain in time, so this node's own publication may have failed.
     BlockCopied {
         /// The proposer duty.
         duty: Duty,
         /// The peer that was sent the full signed block to publish.
         to: PeerIndex,
     },
-    /// A leader's value was refused.
+    /// This node rejected a value proposed in consensus, such as a block or attestation data, because it failed validation. The value may
+    /// be this node's own.
     ValueRefused {
-        /// The duty.
+        /// The duty for which the rejected value was proposed.
         duty: Duty,
         /// The round of the proposal.
         round: Round,
         /// The leader that proposed the value.
         leader: PeerIndex,
-        /// Why the value was refused.
+        /// Why this node rejected the duty data, such as a block, that the consensus leader proposed or that this node fetched itself.
         reason: Reason,
         /// The slashing ledger's reason, if the ledger refused the value.
         rejection: Option<Rejection>,
     },
-    /// The local beacon node knows the block that a value builds on or attests to, but has not verified it. Validation of the value is
-    /// deferred.
+    /// The consensus leader proposed duty data that builds on or attests to an optimistic block: one that the local beacon node knows but
+    /// has not verified. This node defers validating the leader's data.
     BlockOptimistic {
-        /// The duty.
+        /// The duty whose proposed data builds on or attests to the optimistic block.
         duty: Duty,
         /// The optimistic block's root.
         block: Root,
     },
-    /// The local beacon node returned a value based on an unverified block. The engine drops the value and requests another.
+    /// The local beacon node returned data that attests to or builds on an optimistic block, one that the execution client has not
+    /// verified. This node discards the data and requests it again.
     OwnValueOptimistic {
-        /// The duty.
+        /// The duty for which the beacon node returned data based on an optimistic (unverified) block.
         duty: Duty,
         /// The unverified block's root.
         block: Root,
@@ -145,7 +154,7 @@ pub enum EngineEvent {
     Fault {
         /// The misbehaving peer.
         peer: PeerIndex,
-        /// The duty it concerned.
+        /// The duty during which the peer misbehaved.
         duty: Duty,
         /// What the peer did.
         why: DutyFault,
@@ -161,30 +170,30 @@ pub enum EngineEvent {
     },
     /// The nodes' validator clients signed different head blocks in their sync committee messages.
     HeadsDiffered {
-        /// The duty.
+        /// The sync committee message duty in which the nodes signed different heads.
         duty: Duty,
         /// How many different head blocks the nodes signed in their sync committee messages for the slot.
         heads: usize,
     },
-    /// Group signatures were completed.
+    /// This node combined partial signatures into full validator signatures (group signatures).
     Aggregated {
-        /// The duty.
+        /// The duty whose partial signatures were combined into complete signatures.
         duty: Duty,
-        /// The number of group signatures.
+        /// How many validator signatures this batch of partial signatures produced.
         count: usize,
         /// How long it took to combine the partial signatures into these group signatures, in nanoseconds.
         duration_ns: i64,
     },
-    /// A validator is expected to do the duty.
+    /// This node has learned that the validator `key` is assigned to `duty`, and starts tracking the outcome.
     Expected {
-        /// The duty.
+        /// The duty that the validator `key` is expected to perform.
         duty: Duty,
         /// The validator.
         key: GroupKey,
     },
-    /// One validator's duty was done or missed.
+    /// Reports the outcome of a duty for one validator: whether it was performed or missed, and which nodes signed.
     Over(DutyReport),
-    /// The duty's deadline has passed for all its validators.
+    /// A duty's deadline has passed. The `Tally` summarises how many validators performed the duty, and why the others missed it.
     Closed(Tally),
     /// The given key share signed a voluntary exit for the validator, as part of the given duty.
     ExitSigned(GroupKey, ShareIndex, Duty),
@@ -193,7 +202,7 @@ pub enum EngineEvent {
     /// The cluster reached consensus on which versions, protocols and block types its nodes support in common. Charon calls these ranked
     /// lists *priorities*.
     PrioritiesAgreed {
-        /// The duty.
+        /// The `InfoSync` duty that identifies this consensus instance. It is not a validator duty.
         duty: Duty,
         /// The agreed ranking of the versions, protocols and block types that enough nodes support.
         common: Arc<CommonPriorities>,
@@ -203,7 +212,7 @@ pub enum EngineEvent {
     DoppelgangerFound {
         /// The epoch of the attestations.
         epoch: Epoch,
-        /// The validators that attested.
+        /// The cluster's validators that the doppelganger check saw attest in `epoch`.
         validators: BTreeSet<GroupKey>,
         /// The configured length of the doppelganger check. It ends after this many consecutive epochs in which none of the validators
         /// attests.
@@ -211,25 +220,28 @@ pub enum EngineEvent {
     },
     /// The doppelganger check has ended, and the node signs from now on.
     DoppelgangerCheckEnded(DoppelgangerEnd),
-    /// The rollback check has ended, so the slashing protection database (the ledger) is no longer suspected of being an outdated copy.
-    /// Signing starts once the ledger has recorded the signatures that peers have seen.
+    /// The slashing protection database (the ledger) has passed the check that it is not an outdated copy. Signing starts once the database
+    /// has stored the highest epochs and slots that peers have seen this node sign.
     LedgerTrusted(TrustReason),
-    /// The ledger is out of date: peers have seen signatures that it does not contain. Its floors were raised to cover those signatures.
+    /// The slashing protection database (the ledger) is out of date: peers have seen signatures from this node that it does not contain.
+    /// Its lower bounds for signing were raised to cover those signatures.
     LedgerBehind {
-        /// How many validators are affected.
+        /// The number of validators with signatures missing from the slashing DB.
         validators: usize,
-        /// The highest signed epochs and slot that the ledger held for the affected validators.
+        /// The highest signed epochs and slot that the slashing DB held when it was found to be outdated. Each is the maximum over the
+        /// affected validators.
         ledger: Watermark,
-        /// The highest signed epochs and slot that peers have seen for the affected validators.
+        /// The highest attestation epochs and block slot that peers have seen this node sign, across the validators whose records in the
+        /// slashing DB were out of date.
         seen: Watermark,
-        /// The peers that have seen later signatures from this node than the ledger held.
+        /// The peers that reported signatures from this node that were missing from the slashing DB.
         peers: Vec<PeerIndex>,
     },
-    /// A peer claims to have seen signatures that this node cannot have made yet.
+    /// This peer falsely claims to have seen this node sign something impossible, such as a block for a slot beyond the next one.
     FalseWatermarks(PeerIndex),
-    /// The status of duplicate detection has changed. Peers report whether a second process is running with this node's identity.
+    /// There is a change in whether a second process is running with this node's identity, according to the peers' reports.
     RunsTwice {
-        /// The new status.
+        /// Whether peers now report a second process with this node's identity, and if that is confirmed, which process is the older one.
         status: DuplicateStatus,
         /// The peers that report a second process running with this node's identity.
         peers: Vec<PeerIndex>,
@@ -238,14 +250,14 @@ pub enum EngineEvent {
     },
     /// Two processes are running with the same peer's identity.
     PeerRunsTwice {
-        /// The peer.
+        /// The peer whose identity both processes are using.
         peer: PeerIndex,
         /// The process that started first.
         older: InstanceId,
-        /// The process that started later.
+        /// Of the peer's two processes, the one that started later.
         newer: InstanceId,
     },
-    /// The peer is back to running a single process.
+    /// This peer's identity was in use by two processes at once (see `PeerRunsTwice`), and is now in use by only one.
     PeerRunsOnce(PeerIndex),
     /// The slashed validators that currently keep this node from signing (the brake), because the operator has not acknowledged them. If
     /// the list is empty, the node signs again.
@@ -262,7 +274,8 @@ pub enum SkipCause {
     ViewsDiffer,
     /// This node has refused the leader's value.
     ValueRefused,
-    /// The round's skip timeout has expired. That timeout is derived from the measured round-trip times to the peers.
+    /// The round has taken longer than this node expects from its round-trip times to the peers, although the QBFT timer has not expired
+    /// yet.
     TimedOut,
 }
 
@@ -296,11 +309,12 @@ pub enum DutyFault {
     OtherDuty,
     /// The peer sent a second partial signature for the same duty and validator. Its earlier one was different, or was found to be invalid.
     ConflictingPartial,
-    /// The peer keeps signing exits for the same validator.
+    /// The peer signed voluntary exits for one validator with more than `MAX_EXITS` different epochs. Exits never expire, so this node
+    /// limits how many it stores.
     TooManyExits,
     /// The peer's partial signature is invalid.
     WrongPartial,
-    /// The peer keeps requesting a value that it was already sent.
+    /// The peer keeps requesting the same proposed duty data, such as a block, although this node has already sent it.
     TooManyValueRequests,
     /// The peer sent a payload envelope or a full block that does not match the decided block.
     WrongPayload,
@@ -331,7 +345,7 @@ impl fmt::Display for DutyFault {
 /// The outcome of one validator's duty: done or missed, and who took part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DutyReport {
-    /// The duty.
+    /// The slot and kind of the duty that the validator performed or missed.
     pub duty: Duty,
     /// The validator.
     pub key: GroupKey,
@@ -348,7 +362,7 @@ pub struct DutyReport {
 /// The outcome of a duty for all its validators together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
-    /// The duty.
+    /// The slot and kind of the duty whose outcomes are counted.
     pub duty: Duty,
     /// How many validators had the duty. A validator counts once for each sync subcommittee.
     pub expected: usize,

@@ -1,4 +1,4 @@
-//! Stores the full blocks, with payloads, that correspond to a slot's blinded blocks.
+//! Stores the full blocks that the cluster's nodes have built. Consensus runs on the blinded block, but publication needs the payload too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,18 +6,23 @@ use std::sync::Arc;
 use eth::Proposal;
 use qbft::PeerIndex;
 
-/// The full (unblinded) blocks known for one proposer duty. They are kept after consensus decides, whichever node led the deciding round.
-/// QBFT can make a later leader re-propose this node's blinded block, and only this node has its payload.
+/// The full (unblinded) blocks known for one proposer duty.
+///
+/// This node keeps its own full block even if another node led the round that reached consensus. That leader may have re-proposed this
+/// node's blinded block, and only this node has the payload to publish it.
 #[derive(Debug, Default)]
 pub(crate) struct WholeBlocks {
     /// The full version of the block that this node blinded, with its payload and blobs.
     pub(crate) own: Option<Arc<Proposal>>,
     /// Whether this node has sent its own block's payload envelope to its peers (Gloas).
     pub(crate) is_sent: bool,
-    /// The first full block received from each peer. From Gloas on, this is the block with its payload envelope, and may arrive before
-    /// consensus has decided. Before Gloas, a peer sends its full block only when this node requests it in order to publish it.
+    /// The full blocks received from peers, at most one per peer. Later ones from the same peer are ignored.
+    ///
+    /// Before Gloas, a peer sends its full block only when this node requests it in order to publish it. From Gloas on, the peer sends the
+    /// block and its payload envelope unasked, so they may arrive before this node sees the consensus decision.
     pub(crate) of_peers: BTreeMap<PeerIndex, Arc<Proposal>>,
-    /// Whether this node has requested a copy of the decided block.
+    /// Whether this node has asked its peers for the full version of the agreed block. It does so when the block does not appear on chain
+    /// in time, in order to publish it.
     pub(crate) is_requested: bool,
     /// The peers that have requested a copy of this node's block.
     pub(crate) requesters: BTreeSet<PeerIndex>,
@@ -32,7 +37,7 @@ pub(crate) fn needs_payload(block: &Proposal) -> bool {
 }
 
 impl WholeBlocks {
-    /// Returns this node's own full block, if it matches the decided one.
+    /// Returns the unblinded block that this node built, if `decided`, the block that the cluster agreed on, is its blinded form.
     pub(crate) fn own_of(&self, decided: &Proposal) -> Option<&Arc<Proposal>> {
         self.own.as_ref().filter(|whole| decided.is_blinded_form_of(whole))
     }

@@ -42,9 +42,10 @@ pub enum Input {
     /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
     /// blocks.
     SharesContradicted(bool),
-    /// The peers to ignore in the doppelganger check after a restore from backup. Peers' attestations can normally end that check, because
-    /// they show that the cluster still uses the restored key shares. But these peers' shares have, or may have, an expiry epoch that the
-    /// backup lacks. They would stop signing with those shares at that epoch, whereas this node would continue.
+    /// The peers whose attestations are no evidence that this node's key shares, restored from a backup, are still current.
+    ///
+    /// A restored node does not sign until it knows that its shares were not replaced. Normally it is enough to see peers attest with the
+    /// same set of shares. But these peers' shares may be about to expire, and this node would not know when to stop signing.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -54,29 +55,30 @@ pub enum Input {
     ResolveFailed(Epoch),
     /// A beacon node has announced a new head.
     Head {
-        /// The beacon node.
+        /// The beacon node that sent the head event.
         source: BeaconNodeId,
-        /// The head.
+        /// The new head block that the beacon node announced in its head event.
         head: Head,
     },
     /// The result of polling a beacon node's sync status. The caller polls each beacon node every slot. Spare beacon nodes, which stay idle
     /// while the others are healthy, are polled only while [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares) is set.
     SyncStatus {
-        /// The beacon node.
+        /// The beacon node whose sync status was polled.
         source: BeaconNodeId,
         /// The sync status, or `None` if the request failed.
         status: Option<SyncStatus>,
     },
     /// The consensus and execution clients that a beacon node runs, as reported by it or configured by the operator.
     Clients {
-        /// The beacon node.
+        /// The beacon node that runs the consensus and execution clients in `clients`.
         source: BeaconNodeId,
         /// The beacon node's consensus client and execution client. If either is omitted, the engine keeps its previous value.
         clients: Clients,
     },
-    /// The response to [`crate::Output::PollCheckpoints`].
+    /// A beacon node returned attestation data, or failed to, in response to [`crate::Output::PollCheckpoints`]. The data shows which
+    /// source and target checkpoints that beacon node would vote for.
     CheckpointsPolled {
-        /// The beacon node.
+        /// The beacon node that was asked for attestation data.
         source: BeaconNodeId,
         /// The slot whose attestation data was requested from the beacon node.
         slot: Slot,
@@ -85,23 +87,25 @@ pub enum Input {
     },
     /// The response to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
-        /// The duty it was fetched for.
+        /// The duty for which the beacon node returned the data in `value`.
         duty: Duty,
-        /// The fetched value.
+        /// The data that the beacon node returned for the duty, such as a block or attestation data.
         value: Value,
-        /// Metadata that the beacon node returned with the value.
+        /// Metadata about the fetched duty data, such as which beacon node returned it and, for a block, the proposer's reward.
         info: FetchInfo,
     },
     /// The beacon node did not return the data requested for a duty. For a payload attestation, this input is also sent if the beacon node
     /// has seen no block for the slot.
     FetchFailed {
-        /// The duty it was fetched for.
+        /// The duty whose data could not be fetched.
         duty: Duty,
         /// The beacon node that the request was addressed to, if any.
         source: Option<BeaconNodeId>,
     },
-    /// A beacon node reported which payload its head block committed to (Gloas). Sent early, while this node's own block is still being
-    /// built.
+    /// A beacon node reported which execution payload its head block committed to (Gloas).
+    ///
+    /// The duty engine needs this to check that a peer's proposed block builds on the right payload. It is sent as soon as it is known,
+    /// because that check may be due before this node's own block is built.
     HeadPayload {
         /// The duty whose block is being built.
         duty: Duty,
@@ -115,7 +119,7 @@ pub enum Input {
         duty: Duty,
         /// The block's root.
         block: Root,
-        /// The beacon node that has reported the block, if one has.
+        /// The beacon node that returned the header of `block`. `None` if none did.
         source: Option<BeaconNodeId>,
         /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
@@ -124,7 +128,7 @@ pub enum Input {
     },
     /// The response to [`crate::Output::CheckLiveness`].
     Liveness {
-        /// The epoch.
+        /// The epoch in which the validators' liveness was checked.
         epoch: Epoch,
         /// The cluster's validators that attested in the epoch. `None` if no beacon node could report them.
         live: Option<BTreeSet<GroupKey>>,
@@ -144,7 +148,7 @@ pub enum Input {
     Consensus {
         /// The peer whose connection delivered the message, or this node. It need not be the message's signer.
         from: PeerIndex,
-        /// The message.
+        /// The signed QBFT message, with its duty and any attached data, such as a proposed block.
         message: ConsensusMessage,
     },
     /// Unverified partial signatures from a peer.
@@ -158,25 +162,27 @@ pub enum Input {
     Message {
         /// The peer that sent it, authenticated by the connection.
         from: PeerIndex,
-        /// The message.
+        /// The decoded message, such as the peer's periodic status or a request for a proposed block.
         message: PeerMessage,
     },
     /// The peer has connected.
     Connected(PeerIndex),
     /// The last connection to the peer is gone.
     Disconnected(PeerIndex),
-    /// The peer has reported which formats it supports.
+    /// A peer has reported whether it can decode a consensus proposal with several sync contributions for one validator.
     PeerInfo {
-        /// The peer.
+        /// The peer that reported its supported formats.
         peer: PeerIndex,
-        /// Whether the peer accepts values with several sync contributions for one validator (docs/protocol/wire.md 4.7).
+        /// Whether the peer accepts a consensus proposal with several sync contributions for one validator, one per subcommittee
+        /// (docs/protocol/wire.md 4.7).
         reads_plural_contributions: bool,
     },
 
     /// The response to [`crate::Output::ExchangePriorities`]: the peers' ranked lists of supported versions, protocols and block types,
     /// merged into one ranking. Not sent if the lists could not be merged.
     Priorities {
-        /// The `slot` of the `Output::ExchangePriorities` that this input responds to.
+        /// The slot in which the nodes exchanged their lists of supported versions, protocols and block types. Copied from the request,
+        /// `Output::ExchangePriorities`.
         slot: Slot,
         /// The versions, protocols and block types that the nodes support in common, as a value for consensus.
         value: Value,
@@ -185,7 +191,7 @@ pub enum Input {
     PeerClock {
         /// The peer whose clock was measured.
         peer: PeerIndex,
-        /// The measurement.
+        /// How far the peer's clock is ahead of this node's, and the uncertainty of that measurement.
         sample: ClockSample,
     },
     /// Reports the difference between the machine's wall time and the node's monotonic clock. While they differ, send this once a second,
@@ -210,49 +216,54 @@ pub enum Input {
         submission: Submission,
     },
 
-    /// The response to [`crate::Output::Consult`], a dry run of the slashing protection check. Lists the validators that may not sign the
-    /// value. The ledger has recorded nothing.
+    /// The response to [`crate::Output::Consult`], a dry run of the slashing protection check on a proposed block or attestation data.
+    /// Lists the validators that may not sign it. Nothing was written to the slashing DB.
     Consulted {
-        /// The duty for which the value was checked.
+        /// The duty whose proposed block or attestation data the slashing DB checked.
         duty: Duty,
-        /// The hash of the value that was checked.
+        /// The hash of the proposed block or attestation data that the slashing protection database checked.
         value: Hash,
-        /// The validators that may not sign the value, each with the reason.
+        /// The validators that slashing protection would not allow to sign the proposed block or attestation data, each with the reason.
         refused: Vec<(GroupKey, Rejection)>,
     },
     /// The response to [`crate::Output::Permit`]. If the permit allows a message to be signed, the slashing ledger has already recorded
     /// that message on disk.
     Permitted {
-        /// The duty for which the permit was requested.
+        /// The duty whose block or attestations the slashing DB was asked for permission to sign.
         duty: Duty,
-        /// The permit, or why there is none.
+        /// The slashing DB's verdict on which of the requested messages may be signed. `Err` if the whole request failed, for example on a
+        /// disk error.
         permit: Result<Permit, Rejection>,
     },
-    /// A peer queries the highest epochs and slot that this node has seen it sign, to detect a rollback of its own slashing ledger. The
-    /// engine responds with [`crate::Output::WatermarkReply`].
+    /// A peer asks for its *watermarks*: the highest attestation epochs and block slot that this node has seen that peer sign. The peer
+    /// uses them to detect that its slashing protection database is outdated, for example after a restore from backup.
+    ///
+    /// The duty engine responds with [`crate::Output::WatermarkReply`].
     WatermarkQuery {
-        /// The peer, authenticated by the connection.
+        /// The peer that asks what this node has seen it sign. Its identity is authenticated by the connection.
         from: PeerIndex,
-        /// Identifies the query in the reply.
+        /// An ID for this incoming query. The duty engine copies it into `Output::WatermarkReply`, so that the caller can match the two.
         id: WatermarkQueryId,
-        /// The query.
+        /// Identifies the peer's process, and says whether the peer wants the highest epochs and slot that this node has seen it sign.
         query: WatermarkQuery,
     },
-    /// A peer's response to [`crate::Output::WatermarkQuery`]. If requested, it includes the watermarks: the highest epochs and slot that
-    /// the peer has seen this node sign.
+    /// A peer's response to [`crate::Output::WatermarkQuery`]. If the query set `wants_watermarks`, it includes the highest attestation
+    /// source and target epochs and the highest block slot that the peer has seen this node sign.
     WatermarkReply {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
-        /// What the peer has seen from this node.
+        /// The peer's report: the highest epochs and slot that it has seen this node sign, and any second process that uses this node's
+        /// identity.
         reply: WatermarkReply,
     },
-    /// The peer is connected, but does not speak the protocol of the rollback check.
+    /// The peer is connected, but does not support `Output::WatermarkQuery`. So it cannot report what it has seen this node sign, which
+    /// this node uses to detect an outdated slashing protection database.
     WatermarksUnsupported(PeerIndex),
-    /// The result of [`crate::Output::FastForward`]: the validators for which the slashing ledger raised its floor, the limit at or below
-    /// which it refuses to sign. The change is already on disk.
+    /// The result of [`crate::Output::FastForward`]: the validators whose lower bound for signing was raised. The slashing protection
+    /// database refuses to sign at or below the bound's attestation epochs and block slot. The change is already on disk.
     FastForwarded(Result<Vec<Behind>, Rejection>),
 
-    /// The outcome of [`crate::Output::Verify`].
+    /// The results of the BLS signature checks that the duty engine requested with [`crate::Output::Verify`].
     Verified {
         /// The ID of the `Output::Verify` request whose signatures were checked.
         job: JobId,
@@ -263,7 +274,7 @@ pub enum Input {
     Combined {
         /// The ID of the `Output::Combine` request whose partial signatures were combined.
         job: JobId,
-        /// One outcome for each item of the job.
+        /// The result of combining each set of partial signatures, in the order of `items` in the `Output::Combine` request.
         outcomes: Vec<Combination>,
     },
 }
@@ -276,17 +287,17 @@ pub struct BeaconNodeId(pub u8);
 /// Metadata that a beacon node returned along with a fetched value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FetchInfo {
-    /// The beacon node. If the value took several requests, this is the beacon node that responded first.
+    /// The beacon node that returned the duty's data. If the data took several requests, this is the beacon node that responded first.
     pub source: BeaconNodeId,
     /// The block's execution payload value in Gwei, if the beacon node reports it.
     pub payload_gwei: Option<u64>,
     /// The proposer's consensus reward for the block in Gwei, if the beacon node reports it.
     pub consensus_gwei: Option<u64>,
-    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic. False if there is no such block, or if the block is
-    /// unknown.
+    /// Whether the fetched data depends on an optimistic block: the head of an attestation, or the parent of a block (see
+    /// [`crate::chain::block_to_verify`]). False for other data, or if that block is unknown.
     ///
-    /// If the fetch named one beacon node, that beacon node's view counts. Otherwise every beacon node that knows the block must consider
-    /// it optimistic.
+    /// If the fetch targeted one beacon node, its view of the block decides. Otherwise the block counts as optimistic only if all beacon
+    /// nodes that know it say so.
     pub is_optimistic: bool,
     /// The full block with its payload and blobs, if [`crate::chain::block_to_propose`] blinded it for consensus.
     pub whole_block: Option<Arc<Proposal>>,
@@ -301,7 +312,8 @@ pub struct HeadPayload {
     pub block: Root,
     /// The payload's hash.
     pub hash: eth::Hash32,
-    /// Whether the payload is in the fork choice of any local beacon node. `None` if their head events do not say.
+    /// Whether any of this node's beacon nodes has announced, in a head event, that it has the execution payload of `block`. `None` if no
+    /// head event for `block` included the payload's status.
     pub is_present: Option<bool>,
 }
 
@@ -351,9 +363,9 @@ pub struct SyncMember {
 /// A validator of the cluster that is a member of a slot's payload timeliness committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadMember {
-    /// The slot of the committee.
+    /// The slot in which the validator serves on the payload timeliness committee.
     pub slot: Slot,
-    /// The validator.
+    /// The public key of the validator that serves on the payload timeliness committee.
     pub key: GroupKey,
     /// The validator's index.
     pub validator: ValidatorIndex,
@@ -364,7 +376,7 @@ pub struct PayloadMember {
 pub struct ProposerSlot {
     /// The slot of the proposal.
     pub slot: Slot,
-    /// The validator.
+    /// The public key of the validator that proposes the block.
     pub key: GroupKey,
     /// The validator's index.
     pub validator: ValidatorIndex,
@@ -391,19 +403,20 @@ pub enum BlockStatus {
 /// default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
-    /// For a proposed block's parent: how many verified blocks the chain has after it and before the duty's slot, capped at
-    /// [`BlockPosition::MOST_LATER_BLOCKS`].
+    /// How many verified blocks of the local chain a proposed block would orphan: those after its parent and before its own slot. Capped at
+    /// [`BlockPosition::MOST_LATER_BLOCKS`]. Applies only if the block being located is a proposed block's parent.
     pub later_blocks: u8,
-    /// For the head block of a proposed attestation: the root of the target checkpoint on that block's branch. The target is the branch's
-    /// latest block at or before the first slot of the duty's epoch, and may be the head block itself.
+    /// The target checkpoint root that a proposed attestation must have, given its head block. This is the latest block on the head's
+    /// branch at or before the first slot of the duty's epoch.
     ///
-    /// `None` if the branch joins the beacon node's canonical chain after that slot, so that both have the same target.
+    /// `None` if the head is on the beacon node's canonical chain, or branched off it, after that slot. The beacon node's own target then
+    /// applies.
     pub checkpoint: Option<Root>,
 }
 
 impl BlockPosition {
-    /// The cap on `later_blocks`, which counts the canonical blocks that a proposed block would orphan by building on an older parent.
-    /// Validation treats all higher counts like this one.
+    /// The cap on `later_blocks`, the number of canonical blocks that a proposed block would orphan. Counting stops here, because
+    /// validation distinguishes only none, one, and two or more.
     pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
@@ -433,7 +446,7 @@ pub enum ClientQuery {
         /// The committee index. Since Electra, 0 means all committees.
         committee: CommitteeIndex,
     },
-    /// A block to sign.
+    /// Requests an unsigned block for the validator client to sign.
     Block {
         /// The slot to propose in.
         slot: Slot,
@@ -446,14 +459,14 @@ pub enum ClientQuery {
         slot: Slot,
         /// Root of the attestation data.
         data_root: Root,
-        /// The committee.
+        /// The index of the beacon committee whose attestations are aggregated.
         committee: CommitteeIndex,
     },
-    /// A contribution to sign.
+    /// Requests a sync committee contribution for the validator client to sign.
     Contribution {
-        /// The slot.
+        /// The slot for which the validator client requests a sync committee contribution.
         slot: Slot,
-        /// The subcommittee.
+        /// The index of the sync subcommittee whose messages are aggregated.
         subcommittee: SubcommitteeIndex,
         /// The root of the block that the subcommittee's members signed.
         block: Root,
@@ -466,14 +479,14 @@ pub enum ClientQuery {
     SyncSelections(Vec<SyncCommitteeSelection>),
     /// Which of these validators aggregate, according to their complete selection proofs. The request also submits the partial proofs.
     Aggregators(Vec<AggregatorQuery>),
-    /// The payload of the decided block, to sign.
+    /// Requests the execution payload of the block that the cluster agreed on, for the validator client to sign (Gloas).
     Payload {
         /// The block's slot.
         slot: Slot,
-        /// The block.
+        /// The root of the beacon block whose execution payload is requested.
         block: Root,
     },
-    /// The data of a payload attestation.
+    /// Requests the data that members of the slot's payload timeliness committee sign (Gloas).
     PayloadAttestationData {
         /// The slot.
         slot: Slot,
@@ -505,17 +518,18 @@ pub enum Submission {
     Contributions(Vec<SignedContributionAndProof>),
     /// A voluntary exit signed with a key share.
     Exit(SignedVoluntaryExit),
-    /// A key share's signature of the decided payload.
+    /// A key share's signature over the execution payload of the block that the cluster agreed on (Gloas).
     Payload(PayloadSignature),
     /// Payload attestations, each signed with a key share.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
     /// Proposer preferences, each signed with a key share.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// Builder request authorizations, each signed with a key share.
+    /// The messages with which a proposer authenticates its requests to block builders (`BuilderRequestAuth` in the builder specification),
+    /// each signed with a key share.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
-/// The result of combining the partial signatures for one item of a job.
+/// The result of combining partial signatures into one validator signature. There is one for each entry of an `Output::Combine` request.
 #[derive(Clone, Debug)]
 pub struct Combination {
     /// The group signature, verified against the group key. `None` if there were too few valid partial signatures.
@@ -541,7 +555,7 @@ pub enum ClientResponse {
     SyncSelections(Vec<SyncCommitteeSelection>),
     /// For each item of the request: whether the validator aggregates.
     Aggregators(Vec<bool>),
-    /// A payload to sign.
+    /// The execution payload of a self-built block, which the proposer signs separately from the block (Gloas).
     Payload(OwnPayload),
     /// The data of a payload attestation.
     PayloadAttestationData(PayloadAttestationData),
@@ -549,6 +563,6 @@ pub enum ClientResponse {
     SyncHead(Root),
     /// The result for each item of a submission, in order.
     Received(Vec<Result<(), crate::Reason>>),
-    /// The request is refused.
+    /// The validator client's request failed as a whole, for this reason.
     Refused(crate::Reason),
 }

@@ -43,7 +43,8 @@ pub(crate) struct View<'a> {
     pub(crate) window: &'a Window,
     pub(crate) schedule: &'a Schedule,
     pub(crate) duties: &'a Duties,
-    /// For each peer that reported it: whether the peer accepts several sync contributions for one validator.
+    /// Whether each peer accepts a consensus proposal with several sync contributions for one validator, one per subcommittee. A peer has
+    /// no entry until it has reported its supported formats.
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
     /// The versions, protocols and block types that the nodes support in common, once the cluster has agreed on them.
     pub(crate) common: Option<&'a CommonPriorities>,
@@ -53,8 +54,10 @@ pub(crate) struct View<'a> {
 
 /// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
 pub(crate) trait Steps: Sync {
-    /// Returns the signatures that this node expects for the duty: one `Assignment` per validator, or several if the validator signs for
-    /// several subcommittees or builders.
+    /// Returns one `Assignment` for each validator signature that the duty should produce.
+    ///
+    /// That is usually one per validator, but can be several. For example, a validator signs a separate sync contribution for each
+    /// subcommittee that it aggregates.
     fn assignments(&self, _view: View<'_>, _slot: Slot) -> Vec<Assignment> {
         Vec::new()
     }
@@ -75,12 +78,14 @@ pub(crate) trait Steps: Sync {
         None
     }
 
-    /// Checks a proposed value.
+    /// Checks data proposed in consensus, such as a block or attestation data, against the duty and this node's view of the chain. The
+    /// result says whether to vote for it, reject it, or wait for more information.
     fn validate(&self, _view: View<'_>, _slot: Slot, _proposed: &Proposed<'_>) -> Validity {
         Validity::Refuse(Reason::WrongKindOfValue)
     }
 
-    /// The response to the validator client. For a slashable duty, `permitted` has the signing roots that the ledger permits.
+    /// Builds the response to a validator client's request for something to sign, from the data that consensus decided on. For blocks and
+    /// attestations, `_permitted` has the signing root that the slashing protection database allows each validator to sign.
     fn response(
         &self,
         _decision: &Content,
@@ -101,8 +106,11 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// Returns the validators for which `share` has used up its quota of pending partial signatures. The node rejects further signatures
-    /// from that share for these validators in this slot. Exits need such a quota, because they never expire.
+    /// Returns the validators for which the key share `_share` has used up its quota of stored partial signatures. Its signatures for these
+    /// validators in `_slot` are rejected.
+    ///
+    /// Only voluntary exits have a quota, because they never expire and could pile up. An exit is stored under the first slot of its epoch.
+    /// Signatures already stored under `_slot` do not count, so resending an exit never exceeds the quota.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
@@ -122,18 +130,19 @@ pub(crate) trait Steps: Sync {
 /// A proposed consensus value, with the context needed to validate it.
 pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
-    /// The duty's consensus state, including the local beacon node's responses.
+    /// The duty's consensus state. Includes the data and block statuses fetched from this node's beacon nodes, which the proposal is
+    /// compared with.
     pub(crate) agreement: &'a Agreement,
     /// Whether consensus has taken so long that validation is relaxed to tolerate honest differences between beacon nodes. See
     /// [`Agreement::is_late`].
     pub(crate) is_late: bool,
-    /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
+    /// Whether more nodes have proposed or voted for this value than may be faulty, so that at least one honest node has accepted it.
     pub(crate) is_vouched_for: bool,
-    /// Whether the value is attestation data whose target is acceptable, although it differs from the target in the data that this node
-    /// fetched. Targets differ when an epoch's first block is late.
+    /// Whether the proposal is attestation data whose target differs from that of this node's own data, but is still acceptable. Targets
+    /// differ when an epoch's first block is late. Two cases are acceptable:
     ///
-    /// The target is acceptable if the local beacon nodes have since moved to it. A target that they had before that block arrived is
-    /// acceptable only if a quorum has already voted for the value.
+    /// - The proposed target is newer, and this node's beacon nodes have since moved to it.
+    /// - The proposed target is the one from before the late block, and a quorum has already voted for the proposal.
     pub(crate) is_target_tolerated: bool,
 }
 
@@ -147,7 +156,7 @@ pub(crate) struct Submitted {
     pub(crate) selection: Option<(Signed, SignatureBytes)>,
 }
 
-/// The default `Steps`, for duty kinds without any specific behaviour.
+/// Stands in for the duty kinds that have nothing to agree on, sign or publish. It keeps all the default methods of the `Steps` trait.
 struct Other;
 
 impl Steps for Other {}
@@ -214,7 +223,7 @@ impl<'a> View<'a> {
         self.schedule.sync_members(self.window, slot)
     }
 
-    /// Whether it is known which of the cluster's validators have the duty.
+    /// Whether this node has learned from the beacon node which of the cluster's validators have a duty of this `kind` in `slot`.
     pub(crate) fn knows(self, slot: Slot, kind: DutyKind) -> bool {
         self.schedule.knows(self.window, Duty::new(slot, kind))
     }
@@ -227,7 +236,8 @@ impl<'a> View<'a> {
         self.schedule.key_of(validator).ok_or(Reason::NotOurDuty)
     }
 
-    /// Returns a duty's complete signatures with their messages, as needed for publication.
+    /// Returns the validator signatures that have been combined from partial signatures for a duty so far, each with the signed message,
+    /// ready to publish.
     pub(crate) fn complete(
         self,
         slot: Slot,
@@ -247,8 +257,8 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.signatures())
     }
 
-    /// Whether this node has the combined signature for `assignment`, which is a validator and its subcommittee, if any. With `None`, any
-    /// combined signature of the duty counts.
+    /// Whether this node has combined partial signatures into a validator signature for the duty. `assignment` selects the validator, and
+    /// the subcommittee for sync contributions. If it is `None`, any validator's signature counts.
     fn is_complete(self, slot: Slot, kind: DutyKind, assignment: Option<&Assignment>) -> bool {
         match assignment {
             Some(assignment) => self.duties.signature(Duty::new(slot, kind), assignment).is_some(),
@@ -276,7 +286,8 @@ pub(crate) fn proving(aggregating: Duty) -> Duty {
     Duty::new(aggregating.slot, kind)
 }
 
-/// The aggregation duty that uses the selection proofs of `proving`.
+/// Given a duty that produces selection proofs (`proving`), returns the aggregation duty that uses them. For example, `PrepareAggregator`
+/// maps to `Aggregator` in the same slot.
 pub(crate) fn aggregating(proving: Duty) -> Duty {
     let kind = match proving.kind {
         DutyKind::PrepareAggregator => DutyKind::Aggregator,

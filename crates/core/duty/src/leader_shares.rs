@@ -5,22 +5,22 @@
 
 use qbft::PeerIndex;
 
-/// A node is flagged only if it led at least this many more blocks than the leader rotation assigned to it. One extra block is normal,
-/// because another node takes over whenever a leader is slow.
+/// A node is reported for leading block consensus too often only if it has led for at least this many more blocks than the leader rotation
+/// assigned to it. One extra block is normal, because another node takes over whenever a leader is slow.
 const LEAST_EXCESS: usize = 2;
 
-/// Compares two counts over the cluster's recent blocks: how many were first proposed by this consensus leader, and how many the leader
-/// rotation assigned to it. They differ when one node takes over another's turn.
+/// How often one node was the consensus leader for the cluster's recent blocks, compared with how often the leader rotation chose it. The
+/// counts differ when a leader's round fails and another node's block is used instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
-    /// The node whose blocks as consensus leader are counted here.
+    /// The node that `led` and `turns` refer to.
     pub leader: PeerIndex,
     /// For how many of the recent blocks the node was the consensus leader.
     pub led: usize,
-    /// For how many of the recent blocks it was the node's turn to be consensus leader. The turn belongs to the first available node in the
-    /// leader rotation.
+    /// The number of recent blocks for which `leader` should have been the consensus leader. For each block, that is the first node in the
+    /// leader rotation that was online and able to lead.
     pub turns: usize,
-    /// The number of recent blocks that were examined to compute this struct's counts.
+    /// The number of recent blocks over which `led` and `turns` were counted.
     pub blocks: usize,
 }
 
@@ -30,21 +30,21 @@ pub struct Lead {
     /// The node whose turn it was to propose the block: the first in the duty's leader order, starting at round 1, that was online and able
     /// to lead. Differs from `leader` if another node took over.
     pub turn: PeerIndex,
-    /// The node that first proposed the block.
+    /// The first cluster node that this node saw propose the block as consensus leader. Leaders of later rounds may have re-proposed it.
     pub leader: PeerIndex,
 }
 
 impl LeaderShare {
-    /// How many of the cluster's latest blocks are examined to find a node that leads too often.
+    /// How many of the cluster's latest blocks are examined to detect a node that takes over other nodes' turns as consensus leader.
     pub const BLOCKS: usize = 32;
 
-    /// Returns the statistics of the latest block's consensus leader, if that node leads too often. `leads` lists the cluster's blocks,
-    /// newest first.
+    /// Checks whether the consensus leader of the latest block leads more often than the leader rotation intends. `leads` lists the
+    /// cluster's blocks, newest first.
     ///
-    /// A node leads too often if both of these hold:
+    /// Returns that node's block counts if both of these hold, and otherwise `None`:
     ///
-    /// - It led the latest block although it was another node's turn.
-    /// - It has led at least 1.5 times as many recent blocks as it had turns, and the difference is at least `LEAST_EXCESS`.
+    /// - The rotation assigned the latest block to another node.
+    /// - The node has led at least 1.5 times as many recent blocks as it was assigned, and at least `LEAST_EXCESS` blocks more.
     pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
         let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
         let Lead { turn, leader } = *leads.first()?;

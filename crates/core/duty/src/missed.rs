@@ -18,13 +18,14 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's. This can
-    /// change the reason for a miss to `DutiesUnknown`.
+    /// The beacon node that reported the duties was missing blocks, so the duties may be wrong. A missed duty may then be blamed on
+    /// `DutiesUnknown`.
     ///
-    /// Always false when the `Progress` is built to explain a failed validator client request. The client receives `DutiesUnknown` as a
-    /// server error. The node would then look broken even in harmless cases, such as having no aggregate to return.
+    /// Always false when this struct is used to choose the error for a validator client's request. `DutiesUnknown` reaches the client as a
+    /// server error, which would make the node look broken even in harmless cases, such as having no aggregate to return.
     pub(crate) duties_from_lagging_node: bool,
-    /// How many different roots the shares have signed.
+    /// How many different signing roots appear in the partial signatures for this validator. More than one means that the nodes signed
+    /// different messages.
     pub(crate) roots: usize,
     /// How many key shares have provided a partial signature, over any root.
     pub(crate) shares: usize,
@@ -42,22 +43,27 @@ pub(crate) struct Progress {
 pub(crate) struct Delays {
     /// The local beacon node built the block too late.
     pub(crate) block_late: bool,
-    /// The decision left too little time to sign.
+    /// The cluster reached consensus so close to the duty's deadline that too little time was left to sign.
     pub(crate) decided_late: bool,
     /// The slashing ledger's disk write was so slow that too little time was left to sign.
     pub(crate) permit_late: bool,
-    /// The duty is a sync committee duty, and the head of its slot was not verified.
+    /// The slot's head block was optimistic (not verified by the execution client), which keeps the validator client from signing. Set only
+    /// for sync committee messages and their selection proofs.
     pub(crate) head_optimistic: bool,
-    /// None of this node's beacon nodes is healthy. For a proposal, also set if the peers' beacon nodes have the slot's block but this
-    /// node's do not.
+    /// True if either of these holds:
+    ///
+    /// - None of this node's beacon nodes is healthy.
+    /// - The duty is a block proposal, and the slot's block has reached the peers' beacon nodes but not this node's.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node may be wrong about which validator had the duty. Its beacon nodes were unhealthy when the cluster decided, or no longer
-    /// list that validator for the slot.
+    /// This node may be wrong about which validator had the attestation or proposal duty.
+    ///
+    /// Set if this node's beacon nodes no longer list the validator for that slot. For an attestation, also set if they were all unhealthy
+    /// when the cluster reached consensus, because a beacon node that is missing blocks can compute the wrong duties.
     pub(crate) duties_in_doubt: bool,
     /// The number of peers whose partial signature arrived only after the deadline.
     pub(crate) late_shares: usize,
-    /// Why this node rejected the validator client's request for this duty. For an aggregation duty, the rejected request may instead be
-    /// the one for the attestation to be aggregated.
+    /// Why this node refused to give the validator client the data to sign, if it did. For an aggregation duty, a refusal of the slot's
+    /// attestation data counts, because clients aggregate only what they have attested to.
     pub(crate) turned_away: Option<MissCause<'static>>,
 }
 
@@ -66,7 +72,7 @@ pub(crate) struct Delays {
 pub(crate) struct MissCause<'a> {
     /// The reason to report, which identifies the step at which the duty stopped.
     pub(crate) reason: Reason,
-    /// The ledger's rejection, if the duty stopped at the ledger.
+    /// The slashing DB's error, if the duty failed because the slashing DB did not allow signing.
     pub(crate) rejection: Option<&'a Rejection>,
 }
 
@@ -123,8 +129,8 @@ pub(crate) fn miss_cause<'a>(
     }
 }
 
-/// Whether wrong duties from the local beacon node could explain `reason`. If only this node believes that the validator has the duty, no
-/// peer takes part, and the duty fails with one of these reasons.
+/// Whether a miss with this `reason` could be caused by the local beacon node assigning the duty to the wrong validator. No peer takes part
+/// in such a duty, so it fails for lack of consensus or of partial signatures.
 fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
     match reason {
         Reason::OmitsValidators

@@ -27,33 +27,38 @@ pub enum Output {
     Resolve(Epoch),
     /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
     Fetch {
-        /// The duty that needs the value.
+        /// The duty whose data, such as a block or attestation data, is to be fetched.
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest announced head: that of the beacon node in `source`, or the head that this node follows if `source` is `None`. Pass
-        /// it to `block_to_verify` in [`crate::chain`], which skips the check for an optimistic block if the fetched value is based on this
-        /// head and the head is verified.
+        /// The latest head of the beacon node to be queried, which the `source` field names. If `source` is `None`, the head that this node
+        /// follows.
+        ///
+        /// The caller must check whether the fetched data builds on an optimistic block. Pass this head to `block_to_verify` in
+        /// [`crate::chain`], so that the check is skipped if the data builds on it and it is already verified.
         head: Option<Head>,
-        /// The only beacon node to query, with a timeout of [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] for attestation data. If `None`, query
-        /// the beacon nodes in rank order.
+        /// The only beacon node to query. If `None`, query the beacon nodes in rank order.
+        ///
+        /// When it is set, a request for attestation data has the timeout [`crate::chain::CHECKPOINTS_TIMEOUT_MS`]. Other requests keep
+        /// their usual timeout.
         source: Option<BeaconNodeId>,
     },
     /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `CheckpointsPolled`. With several
     /// beacon nodes, the timeout is [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
     PollCheckpoints {
-        /// The beacon node.
+        /// The beacon node to request the attestation data from.
         source: BeaconNodeId,
         /// The slot to request attestation data for.
         slot: Slot,
     },
     /// Query the beacon nodes in this order from now on. Never emitted if there is only one beacon node.
     RankBeaconNodes(Ranking),
-    /// The node now follows this head. Forward it to validator clients, which must not get heads that the node does not follow.
+    /// Of the head blocks that its beacon nodes have announced, this node has chosen this one as the current head. Forward the head event
+    /// to the validator clients. They must not get head events that the node has not chosen.
     FollowHead {
         /// The beacon node that announced the head.
         source: BeaconNodeId,
-        /// The head.
+        /// The head event to forward to the validator clients.
         head: Head,
     },
     /// Request from the beacon node which of the cluster's validators have attested in the epoch; respond with `Liveness`.
@@ -62,42 +67,47 @@ pub enum Output {
     Register(Epoch),
     /// These validators are aggregators. Subscribe the beacon nodes to their committees' attestation subnets.
     Subscribe(Vec<AttesterDuty>),
-    /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; respond with `BlockChecked`.
+    /// Ask the beacon nodes whether they know and have verified `block`, and where it lies in their chain. Use a
+    /// [`crate::chain::BlockCheck`] for this; respond with `BlockChecked`.
     CheckBlock {
-        /// The duty whose proposed value refers to the block.
+        /// The duty whose consensus proposal builds on or attests to `block`.
         duty: Duty,
         /// The root of the block to check.
         block: Root,
     },
     /// Submit signed objects to the beacon node, until it accepts them or the duty expires; respond with `Published`.
     Publish {
-        /// The duty.
+        /// The duty that produced the signed objects.
         duty: Duty,
         /// The validator (and subcommittee, if any) of each item in `what`, in the same order.
         assignments: Vec<Assignment>,
-        /// What to publish.
+        /// The attestations, block or other objects to submit, each with its validator's combined signature.
         what: Publication,
     },
 
     /// Sign a consensus message and send it. If it goes to all peers, also pass the signed message back to the engine immediately as
     /// `Input::Consensus`. That is how the engine counts this node's own vote.
     Send {
-        /// The receivers.
+        /// Whether to send the consensus message to all peers or to one.
         to: To,
         /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The message, not yet signed.
         draft: Draft,
-        /// The values that the message refers to, as far as this node has them. A peer that only speaks Charon's protocol gets the message
-        /// only if all of them are present and can be written in Charon's encoding.
+        /// The data, such as blocks or attestation data, behind the hashes in the message, as far as this node has it.
+        ///
+        /// Charon's protocol attaches all of this data to the message. So skip a peer that speaks only that protocol if any of the data is
+        /// missing, or cannot be represented in Charon's wire format.
         values: Vec<Value>,
-        /// Whether peers on Phalanx's fast protocol get the proposed value in full along with the consensus message, rather than just its
-        /// hash. Unlike Charon's protocol, the fast protocol never attaches any other value that the message refers to.
+        /// Whether to attach the proposed data (such as the block) to the message, rather than send only its hash. Data behind the
+        /// message's other hashes, such as those of earlier rounds, is never attached.
+        ///
+        /// Applies only to peers that speak Phalanx's own protocol. Charon's protocol always attaches all the data.
         sends_value: bool,
     },
     /// Send a message over the Phalanx-only fast protocol. Peers in `to` that do not speak that protocol are skipped.
     SendMessage {
-        /// The receivers.
+        /// Whether to send the message to all peers or to one.
         to: To,
         /// The message.
         message: PeerMessage,
@@ -106,23 +116,27 @@ pub enum Output {
     SendPartials {
         /// The receivers.
         to: To,
-        /// The signatures.
+        /// The signatures made with this node's key shares for one duty.
         set: PartialSet,
     },
 
     /// Exchange *priorities* with all peers: each node's ranked lists of supported versions, protocols and block types
     /// (docs/protocol/wire.md 4.8). Return the result to the engine as `Input::Priorities`.
     ExchangePriorities {
-        /// The slot that identifies this priority exchange. `Input::Priorities` repeats it.
+        /// The slot that identifies this exchange of supported versions, protocols and block types. Copy it into the resulting
+        /// `Input::Priorities`.
         slot: Slot,
         /// How long to wait for peers to respond, in nanoseconds.
         timeout_ns: i64,
     },
     /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
     MeasureClocks,
-    /// Move the node's clock forward to wall time, which the peers have confirmed.
+    /// Advance the node's internal clock to the machine's system time (wall time).
+    ///
+    /// The internal clock runs on a monotonic timer, so it does not follow jumps in the system time. This is sent when it has fallen
+    /// behind, and the peers' clocks confirm that the system time is right.
     TakeUpWallTime {
-        /// How far wall time is ahead of the node's clock, in nanoseconds.
+        /// How far the machine's system time is ahead of the node's monotonic clock, in nanoseconds.
         ahead_ns: i64,
     },
     /// Shut the node down cleanly so that it restarts. The node's monotonic clock has diverged from the machine's wall time, and a restart
@@ -133,26 +147,29 @@ pub enum Output {
     /// `WatermarksUnsupported` if the peer does not support the query. If the request fails, do not respond: the engine repeats the query
     /// regularly.
     WatermarkQuery {
-        /// The peer.
+        /// The peer to ask what it has seen this node sign.
         to: PeerIndex,
-        /// The query.
+        /// Identifies this node's process, and says whether it wants the highest epochs and slot that the peer has seen this node sign.
         query: WatermarkQuery,
     },
-    /// Reply to a peer that has queried the highest epochs and slot that this node has seen it sign.
+    /// Reply to a peer's `Input::WatermarkQuery` with the highest attestation epochs and block slot that this node has seen that peer sign.
+    /// The peer uses them to detect that its slashing protection database is outdated.
     WatermarkReply {
         /// The ID of the query being replied to.
         query: WatermarkQueryId,
-        /// The reply.
+        /// The highest epochs and slot that this node has seen the peer sign, and any second process that uses the peer's identity.
         reply: WatermarkReply,
     },
     /// Make the slashing ledger refuse to sign at or below the given epochs and slot of each validator; respond with `FastForwarded`.
     /// Needed where peers have seen this node sign for later epochs or slots than the ledger has recorded.
     FastForward(Vec<(GroupKey, Watermark)>),
-    /// Store the peers' watermarks for the next start. The write may be late or get lost: this node may then fail to warn a peer whose
-    /// ledger was rolled back.
+    /// Store, for the next start, the highest attestation epochs and block slot that each peer was seen to sign (its *watermarks*). Peers
+    /// query them to detect that their slashing protection database is outdated.
+    ///
+    /// The write may be late or get lost. A peer's outdated database may then go undetected.
     StoreWatermarks(PeerMemory),
-    /// Persist a peer's partial selection proofs, and pass them to the engine as `Partials` after a restart. Peers send them only once, up
-    /// to two epochs ahead.
+    /// Persist a peer's partial selection proofs, because peers send them only once, up to two epochs before they are needed. After a
+    /// restart, feed the stored proofs back to the duty engine as `Input::Partials`.
     StoreSelections {
         /// The peer that sent the proofs.
         from: PeerIndex,
@@ -164,16 +181,18 @@ pub enum Output {
     ///
     /// Signing stays stopped meanwhile. If the node crashes first, the peers' reports of the slashing engage the brake again.
     StoreBrake(BrakeRecord),
-    /// Delete a marker file, if it exists. If that fails, the next start merely repeats an unnecessary precaution.
+    /// Delete the marker file that makes a safety check, such as the doppelganger check, run at every start. The file may not exist. A
+    /// failure is harmless: the next start just runs the check again.
     DeleteMarker(Marker),
 
-    /// Send validator clients a head event for this block, which peers have and the local beacon node has not announced.
+    /// Send validator clients a head event for this block. Other nodes of the cluster have the block as their head, but this node's beacon
+    /// node has not announced it.
     AnnounceHead(Head),
     /// Respond to a validator client.
     Respond {
-        /// The request.
+        /// The ID from the `Input::Query` or `Input::Submit` that this responds to.
         request: RequestId,
-        /// The response.
+        /// The data for the validator client to sign, the results of its submission, or an error.
         response: ClientResponse,
     },
 
@@ -181,19 +200,21 @@ pub enum Output {
     Consult {
         /// The duty whose proposed consensus value is being checked.
         duty: Duty,
-        /// The hash of the value being validated.
+        /// The hash of the proposed block or attestation data. Copy it into `Input::Consulted`.
         value: Hash,
-        /// What would be signed.
+        /// The block or attestations to check against the slashing DB. They would be signed if the cluster agreed on the proposed value.
         request: Request,
     },
-    /// Request a permit from the ledger; respond with `Permitted`.
+    /// Ask the slashing protection database to record the block or attestations in `request` and permit signing them; respond with
+    /// `Permitted`.
     Permit {
-        /// The decided duty.
+        /// The duty for which the cluster has agreed on the block or attestation data to sign.
         duty: Duty,
-        /// What will be signed.
+        /// The block or attestations that the slashing DB must check and record before this node may sign them.
         request: Request,
     },
-    /// Verify signatures; respond with `Verified`.
+    /// Verify the BLS signatures in `items`, which may be partial or complete. Pass the results back to the duty engine as
+    /// `Input::Verified`.
     Verify {
         /// Identifies the job in the response.
         job: JobId,
@@ -202,9 +223,9 @@ pub enum Output {
     },
     /// Combine partial signatures and verify the results; respond with `Combined`.
     Combine {
-        /// Identifies the job in the response.
+        /// The ID of this request to combine signatures. The caller returns it with the results in `Input::Combined`.
         job: JobId,
-        /// What to combine.
+        /// One set of partial signatures for each validator signature to produce.
         items: Vec<Combine>,
     },
 
@@ -212,15 +233,15 @@ pub enum Output {
     Event(EngineEvent),
 }
 
-/// A marker file in the data directory, which makes a safety check survive restarts. While the file exists, the node runs that check at
-/// every start. The engine requests its deletion once the check is no longer needed.
+/// A file in the data directory that marks a safety check, such as the doppelganger check, as unfinished. While the file exists, the node
+/// runs that check at every start. The duty engine emits `Output::DeleteMarker` once the check is no longer needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
     /// The marker file that exists during a doppelganger check. It makes the node run the check again if it restarts before the check has
     /// ended.
     Doppelganger,
-    /// The slashing ledger was created when this node replaced a Charon node, so it may lack that node's last signatures. The marker is
-    /// deleted once the ledger has passed the rollback check.
+    /// The marker file for a node that has replaced Charon, Obol's distributed validator client. Its new slashing protection database may
+    /// lack Charon's last signatures. The file is deleted once the database has been checked against the signatures that peers have seen.
     AfterCharon,
 }
 
@@ -233,13 +254,14 @@ pub enum To {
     Peer(PeerIndex),
 }
 
-/// The parameters of a request to the beacon node for a value.
+/// What to request from the beacon node for a duty, such as attestation data or a block. This node can then propose the result in
+/// consensus.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetch {
     /// Attestation data for the validators with these duties. Each `AttesterDuty::pubkey` is the validator's own public key, not that of a
     /// key share.
     Attestation(Vec<AttesterDuty>),
-    /// A block.
+    /// Have the beacon node build an unsigned block for one of the cluster's validators.
     Block {
         /// The proposing validator.
         key: GroupKey,
@@ -247,7 +269,8 @@ pub enum Fetch {
         randao_reveal: SignatureBytes,
         /// Whether a builder block is acceptable.
         from_builders: bool,
-        /// Whether the cluster agrees on the block without its payload; see [`crate::chain::block_to_propose`].
+        /// Whether to strip the payload and blobs from the fetched block, so that consensus runs on the smaller blinded block. This node
+        /// keeps the full block to publish it. See [`crate::chain::block_to_propose`].
         blind: bool,
     },
     /// Aggregates for the attestation data that the cluster decided on.
@@ -257,14 +280,14 @@ pub enum Fetch {
         /// The committees, and the validators that aggregate in each.
         committees: BTreeMap<CommitteeIndex, Vec<GroupKey>>,
     },
-    /// Contributions of sync subcommittees.
+    /// Fetch a sync committee contribution for each of these aggregators and subcommittees.
     Contributions(Vec<WantedContribution>),
     /// The data of a payload attestation for these validators. Do not poll the beacon node: the engine emits this fetch again until the
     /// data is final.
     PayloadAttestation(Vec<GroupKey>),
 }
 
-/// A contribution to fetch.
+/// Identifies a sync committee contribution (one subcommittee's aggregated messages) to request from the beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedContribution {
     /// The aggregator.
@@ -286,17 +309,18 @@ pub enum Publication {
     Aggregates(Vec<SignedAggregateAndProof>),
     /// Sync committee messages with group signatures.
     SyncMessages(Vec<SyncCommitteeMessage>),
-    /// Contributions with group signatures.
+    /// Sync committee contributions, each with its aggregator's complete signature, combined from the nodes' partial signatures.
     Contributions(Vec<SignedContributionAndProof>),
     /// An exit with its group signature.
     Exit(SignedVoluntaryExit),
-    /// A payload with its proposer's group signature.
+    /// The execution payload of a self-built block (Gloas), with the proposer's signature combined from the nodes' partial signatures.
     Payload(Box<SignedOwnPayload>),
     /// Payload attestations with group signatures.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
     /// Proposer preferences with group signatures.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// Builder request authorizations with group signatures.
+    /// The messages with which a proposer authenticates its requests to block builders (`BuilderRequestAuth` in the builder specification).
+    /// Each has the validator's combined signature.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
@@ -309,11 +333,11 @@ pub struct Verify {
     pub share: Option<ShareIndex>,
     /// The 32 bytes that are signed.
     pub signing_root: Root,
-    /// The signature.
+    /// The BLS signature over `signing_root`, not yet verified.
     pub signature: SignatureBytes,
 }
 
-/// Partial signatures to combine.
+/// Several key shares' partial signatures over the same message, to be combined into the validator's signature.
 #[derive(Clone, Debug)]
 pub struct Combine {
     /// The validator's public key.

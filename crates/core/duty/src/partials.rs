@@ -9,26 +9,26 @@ use eth::{Root, SignatureBytes, SubcommitteeIndex};
 
 use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSet, Signed};
 
-/// Collects the partial signatures of one duty.
+/// Collects the partial signatures of one duty, for each `Assignment`: a validator, plus a subcommittee for sync contributions.
 ///
-/// A share has one signature per assignment: an honest node signs one message per duty, so a second signature is a fault and cannot
+/// Each key share gets one signature per assignment. An honest node signs only one message, so a second signature is a fault and cannot
 /// displace the first. Memory is therefore bounded by assignments × shares, or by shares alone if a single validator has the duty.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
-    /// For how many validators (or validator and subcommittee pairs) one key share may sign in this duty. A duty such as a proposal has a
-    /// single validator, and the limit keeps a peer from exhausting memory with signatures for many others.
+    /// The maximum number of partial signatures accepted from one key share in this duty, each for a different validator or subcommittee.
+    /// For a block proposal, the limit is 1. It keeps a peer from exhausting memory with signatures for validators that are not on duty.
     max_assignments: usize,
-    /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
-    /// block on which they depend.
+    /// Whether a new partial signature may replace an earlier one from the same key share. True only for proposer preferences: they contain
+    /// the dependent root, so they must be signed again if a reorg changes it.
     may_change: bool,
-    /// Compact records of the completed entries, sorted. Entries move here from `assignments`, where they take five times the memory.
-    /// `None` until the duty is over.
+    /// The combined signatures, sorted by `Assignment` for binary search. `None` until the duty is over. Finished entries then move here
+    /// from the `assignments` map, where they take five times the memory.
     settled: Option<Box<[Settled]>>,
 }
 
-/// The maximum number of validators for which one key share may sign a slot's RANDAO reveal or proposer preferences. More than one is
-/// allowed because nodes sign these before the slot, and a reorg may then make another validator the proposer.
+/// The maximum number of validators for which one node may send partial signatures of a slot's RANDAO reveal or proposer preferences. A
+/// slot has only one proposer, but nodes sign these messages in advance, and a reorg may then change the proposer.
 const PROPOSERS: usize = 4;
 
 /// The signatures collected for one validator (and subcommittee, if any) in one duty. A node holds about seven of these per validator, so
@@ -39,7 +39,8 @@ struct Gathered {
     partials: Vec<Stored>,
     /// Shares whose signature turned out to be wrong.
     culprits: Box<[ShareIndex]>,
-    /// The signing root that is being combined, and the number of partial signatures used.
+    /// Set while a background job combines the partial signatures. Holds the root that they sign, and how many the job was given. The count
+    /// is kept so that a failed job is not repeated with the same signatures.
     combining: Option<Box<(Root, usize)>>,
     /// The number of partial signatures in the last attempt to combine that failed without identifying an invalid one. The same signatures
     /// would fail again, so the next attempt waits until there are more.
@@ -52,8 +53,9 @@ struct Gathered {
 #[derive(Debug)]
 struct Stored {
     share: ShareIndex,
-    /// The signing root and the message. Shares that signed the same message point to one allocation. `None`, to save memory, if the same
-    /// root and message are already stored with the combined signature.
+    /// The signing root and the message. Shares that signed the same message point to one allocation.
+    ///
+    /// To save memory, this is `None` if both equal those in `Gathered::complete`. Read them from there instead.
     message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
 }
@@ -89,7 +91,7 @@ impl Settled {
 /// A complete group signature, with the message that it signs.
 #[derive(Clone, Debug)]
 pub(crate) struct Complete {
-    /// The signing root.
+    /// The signing root of the message in `signed`.
     pub(crate) root: Root,
     pub(crate) signed: Signed,
     pub(crate) signature: SignatureBytes,
@@ -105,8 +107,8 @@ pub(crate) enum Added {
     /// The signature was rejected, because the same key share has already sent one for this validator and duty. The earlier signature was
     /// different, or was found to be invalid.
     Conflicting,
-    /// The signature was rejected, because the key share has reached this duty's limit on how many validators (or subcommittees) it may
-    /// sign for.
+    /// The signature was rejected because it is for one validator too many. Some duties limit how many validators a key share may sign for.
+    /// For a block proposal, for example, the limit is one.
     OtherValidator,
 }
 
@@ -115,7 +117,7 @@ pub(crate) enum Added {
 pub(crate) enum SignatureStatus {
     /// The signature does not conflict with any stored one.
     New,
-    /// The same signature is stored.
+    /// An identical signature from this key share was stored earlier.
     Known,
     /// The share has already signed a different root.
     Otherwise,
@@ -193,19 +195,18 @@ impl PartialSignatures {
         ready
     }
 
-    /// Shrinks each entry that has a group signature to just that signature, and accepts no more partial signatures for it. Used for
-    /// selection proofs once the duty's outcome has been reported and they will not be resent.
+    /// Frees memory: for each validator whose partial signatures have been combined, keeps only the combined signature, and accepts no more
+    /// partial ones. Used for selection proofs once the duty's outcome has been reported and they will not be resent.
     pub(crate) fn keep_only_complete(&mut self) {
         self.settle(|assignment, gathered| {
             Some(Settled { assignment, signature: gathered.complete.as_ref()?.signature, signers: None })
         });
     }
 
-    /// Saves memory by dropping the partial signatures and messages of each validator whose attestation has been published. Two things are
-    /// kept per validator: the combined signature, and a list of which key share signed which root. A validator with an invalid partial
-    /// signature is left as it is.
+    /// Saves memory once the duty's attestations will no longer be resent. For each published attestation, drops the message and the
+    /// partial signatures, and keeps only the combined signature and the root that each key share signed.
     ///
-    /// Used for attestations that will not be resent.
+    /// Nothing is dropped for a validator that had an invalid partial signature.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -251,14 +252,16 @@ impl PartialSignatures {
             || self.settled(assignment).is_some_and(|settled| settled.signers.is_some())
     }
 
-    /// Abandons a combine job whose result will never arrive, so that a new job can start.
+    /// Abandons the background job that was combining the partial signatures for `assignment`, so that a new job can start. Called when the
+    /// job has timed out.
     pub(crate) fn give_up_combining(&mut self, assignment: &Assignment) {
         if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.combining = None;
         }
     }
 
-    /// Processes the result of combining. Returns the complete signature if there is one.
+    /// Stores the outcome of a job that combined one validator's partial signatures, and drops any that it found invalid. Returns the
+    /// validator's full signature if the job succeeded.
     pub(crate) fn combined(&mut self, assignment: Assignment, combination: Combination) -> Option<Complete> {
         let gathered = self.assignments.get_mut(&assignment)?;
         let (root, count) = *gathered.combining.take()?;
@@ -273,7 +276,8 @@ impl PartialSignatures {
         Some(complete)
     }
 
-    /// Stores a verified complete signature. Returns false, and changes nothing, if the assignment already has one.
+    /// Stores a validator's full signature that came from a peer and has been verified. Returns false, and changes nothing, if one is
+    /// already stored for the validator and subcommittee in `assignment`.
     pub(crate) fn learn(&mut self, assignment: Assignment, complete: &Complete) -> bool {
         let is_new = self.signature(&assignment).is_none();
         if is_new {
@@ -282,7 +286,7 @@ impl PartialSignatures {
         is_new
     }
 
-    /// Returns the assignment's complete signature, if any.
+    /// Returns the combined signature for the validator and subcommittee in `assignment`, if there is one yet.
     pub(crate) fn signature(&self, assignment: &Assignment) -> Option<SignatureBytes> {
         match self.settled(assignment) {
             Some(settled) => Some(settled.signature),
@@ -290,7 +294,7 @@ impl PartialSignatures {
         }
     }
 
-    /// All complete signatures.
+    /// Returns the complete signatures that have been combined from the partial ones so far, each with its validator and subcommittee.
     pub(crate) fn signatures(&self) -> impl Iterator<Item = (&Assignment, &SignatureBytes)> {
         let settled = self.settled.iter().flatten().map(|settled| (&settled.assignment, &settled.signature));
         settled.chain(self.all_complete().map(|(assignment, complete)| (assignment, &complete.signature)))
@@ -310,7 +314,8 @@ impl PartialSignatures {
         messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
     }
 
-    /// Returns the largest number of different roots that the key shares have signed for any one validator and subcommittee.
+    /// Returns the largest number of different messages that the nodes have signed for any one validator and subcommittee. More than 1
+    /// means that the nodes disagree, for example on the head block in sync committee messages.
     pub(crate) fn most_roots(&self) -> usize {
         self.assignments.keys().map(|assignment| self.roots(assignment)).max().unwrap_or_default()
     }
@@ -371,8 +376,8 @@ impl PartialSignatures {
         own.collect()
     }
 
-    /// For each validator and subcommittee, returns a message that enough key shares have signed, if there is one. `shares` is the minimum
-    /// number of signers.
+    /// Returns the messages that have partial signatures from at least `shares` key shares, each with its validator's public key. There is
+    /// at most one message per validator, or per validator and subcommittee for sync contributions and their selection proofs.
     pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
         let alike = |(assignment, gathered): (&Assignment, &Gathered)| {
             let (root, _) = gathered.root_with(shares)?;
@@ -428,17 +433,17 @@ impl Gathered {
         }
     }
 
-    /// Returns the signed message with this signing root. If some shares sent a full block and others only the block's root, returns the
-    /// full block.
+    /// Returns the first stored message with this signing root. If some nodes sent a whole block with their partial signatures and others
+    /// only its root, returns the whole block.
     ///
-    /// Peers' copies may differ in fields that the signature does not cover. The first matching copy is returned. When publishing, the node
-    /// prefers its own data for those fields.
+    /// The message may be a peer's copy, and copies can differ in fields that the signature does not cover. When it publishes, this node
+    /// takes those fields from its own data where it can.
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
     }
 
-    /// A root with enough shares for a group signature, and how many there are.
+    /// Finds a message that has at least `threshold` partial signatures. Returns its signing root and its number of partial signatures.
     fn root_with(&self, threshold: usize) -> Option<(Root, usize)> {
         let mut counts: BTreeMap<Root, usize> = BTreeMap::new();
         for (root, _) in self.messages() {

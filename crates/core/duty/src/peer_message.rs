@@ -1,5 +1,5 @@
-//! The unsigned messages of the fast protocol (docs/protocol/fast-protocol.md). Each is bound to the connection that delivers it, and
-//! only peers that speak the protocol get them.
+//! The unsigned messages of the fast protocol, Phalanx's extension of Charon's consensus protocol (docs/protocol/fast-protocol.md). The
+//! sender is identified by the connection on which a message arrives. Only peers that support the extension get these messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,45 +13,49 @@ use crate::{Duty, DutyKind, Value};
 /// A message between two nodes that is neither a consensus vote nor a partial signature.
 #[derive(Clone, Debug)]
 pub enum PeerMessage {
-    /// The sender's state. A node sends it every second and when it changes.
+    /// A heartbeat that says whether the sender can take part in consensus. Sent every second, and when its contents change.
     Status(PeerStatus),
     /// A report on the sender's beacon nodes. Sent once per slot, to a newly connected peer, and when their checkpoints change.
     BeaconNodes(BeaconReport),
     /// The cluster's validators that the sender knows to be slashed, except slashings that the sender's operator has acknowledged. Holds at
     /// most [`crate::MOST_REPORTED_SLASHINGS`] validators. Sent with every `Status` message unless empty.
     Slashed(BTreeSet<ValidatorIndex>),
-    /// The sender wants to skip ahead to `round`. It keeps voting in its current round meanwhile.
+    /// The sender asks to end the current consensus round early and move to `round`. Nodes move only once a quorum has asked, so until then
+    /// the sender keeps voting in its current round.
     Skip {
-        /// The duty that identifies the consensus instance.
+        /// The duty whose current consensus round the sender wants to skip.
         duty: Duty,
         /// The round to skip to.
         round: Round,
     },
-    /// Requests a value that the sender knows only by its hash from votes.
+    /// Requests proposed duty data, such as a block. The sender has seen the data's hash in consensus votes, but does not have the data
+    /// itself.
     ValueRequest {
         /// The duty that identifies the consensus instance.
         duty: Duty,
-        /// The value's hash.
+        /// The hash of the requested duty data, as it appears in consensus votes.
         hash: Hash,
     },
-    /// The response to a request for a value.
+    /// The response to a `ValueRequest`: the consensus value, such as a block, with the requested hash.
     Value {
         /// The duty that identifies the consensus instance.
         duty: Duty,
-        /// The value.
+        /// The duty data, such as a block, that the recipient asked for in a `ValueRequest`.
         value: Value,
     },
     /// The decided block with its payload envelope, from the node that built it (Gloas). The blobs need not be sent.
     Payload(Arc<Proposal>),
-    /// Requests the full version of a signed block that the sender's beacon nodes have not seen. The node that holds the payload may send a
-    /// copy.
+    /// Asks for the unblinded version of a signed block that has not appeared on the sender's chain, so that the sender can publish it.
+    ///
+    /// The node that built the block has that version, and sends it just once, to the (f + 1)th peer that asks. Fewer requests do not show
+    /// that publication failed, because up to f peers may be faulty.
     BlockRequest {
         /// The block's slot.
         slot: Slot,
         /// The root of the requested block.
         root: Root,
     },
-    /// The response to requests for a block: the block with its payload and blobs (before Gloas).
+    /// The response to a `BlockRequest`: the block with its payload and blobs. This message is used only before Gloas.
     WholeBlock(Arc<Proposal>),
     /// The head that the sender's sync committee members would sign, or have signed.
     SyncHead {
@@ -83,32 +87,35 @@ impl PeerMessage {
 pub struct PeerStatus {
     /// The first slot in whose consensus instances the sender votes. `None` while it is not voting.
     pub votes_from: Option<Slot>,
-    /// The latest undecided duties for which the sender's beacon nodes returned no usable value, at most [`PeerStatus::MOST_FAILED`].
+    /// The duties still in consensus for which the sender has nothing to propose as leader, for example because its beacon nodes failed or
+    /// are behind. Lists only the latest [`PeerStatus::MOST_FAILED`].
     pub failed: Vec<Duty>,
-    /// Whether the sender's validator client signs only full blocks, so leaders must not blind theirs.
+    /// Whether the sender's validator client cannot sign blinded blocks. If so, a node that proposes a block to the cluster as consensus
+    /// leader must not blind it.
     pub needs_full_blocks: bool,
-    /// Whether the sender's latency is too high for a round to finish within the standard QBFT timer, even with the fastest peers that make
-    /// a quorum.
+    /// Whether the sender's network latency is too high for a round to finish within the standard QBFT timer. Slow peers that the sender
+    /// does not need for a quorum are ignored.
     pub has_slow_lines: bool,
     /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets `votes_from` to `None`,
     /// which tells them that it no longer votes.
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
-    /// Lets the receiver measure the round-trip time, as arrival time minus `echo`. The sender takes `sent_at` from the last status that it
-    /// got from the receiver, and adds the time since that status arrived.
+    /// The `sent_at` of the last status that the sender got from the receiver, plus the time for which the sender has held that status. The
+    /// receiver subtracts this from the time of arrival to get the round-trip time.
     pub echo: Option<Time>,
 }
 
 impl PeerStatus {
-    /// The maximum length of the `failed` list in a `PeerStatus`.
+    /// The maximum length of the `failed` list in a peer's status message. That list holds the duties for which the sender's beacon nodes
+    /// returned no usable data.
     pub const MOST_FAILED: usize = 8;
 }
 
 /// A head block for sync committee messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncHead {
-    /// The block.
+    /// The root of the head block that the sync committee messages sign.
     pub root: Root,
     /// The block's slot, if a beacon node has announced it.
     pub slot: Option<Slot>,
@@ -118,8 +125,10 @@ pub struct SyncHead {
 /// connected peer speaks only Charon's protocol. `old_peers` lists such peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
-    /// The connected peers that speak only Charon's protocol.
+    /// The connected peers that do not support Phalanx's own peer protocol. They speak only the protocol of Charon, Obol's distributed
+    /// validator client.
     pub old_peers: Vec<PeerIndex>,
-    /// The nodes whose validator clients sign only full blocks. This node may be among them.
+    /// The nodes whose validator clients do not sign blinded blocks, and need the block with its execution payload. This node may be among
+    /// them.
     pub full_block_nodes: Vec<PeerIndex>,
 }

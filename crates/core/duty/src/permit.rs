@@ -1,4 +1,4 @@
-//! Tracks which parts of a decided value the ledger permits this node to sign.
+//! Tracks which validators the slashing protection database has permitted to sign the block or attestation data that the cluster agreed on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use slashing::{DutyId, Item, Permit, Rejection, Request, Signable};
 use crate::partial::SigningRoots;
 use crate::{Content, Duty, DutyKind, Reason, Signed};
 
-/// How long to wait before a permit is requested again from a ledger that could not write.
+/// After the slashing DB has failed to write, how long to wait before asking it again for permission to sign.
 const RETRY_MS: i64 = 500;
 
 /// The state of the slashing ledger's permit to sign a duty's decided value. The ledger grants a permit only after it has recorded the
@@ -19,24 +19,29 @@ const RETRY_MS: i64 = 500;
 pub(crate) enum PermitStatus {
     /// The duty is not slashable, so the node signs without asking the slashing ledger.
     NotRequested,
-    /// The permit has been requested.
+    /// The slashing protection database has been asked for permission to sign, and has not responded yet.
     Requested,
-    /// The ledger could not write. The request is repeated at `retry_at`, which is `None` if the permit would come too late.
+    /// The slashing protection database could not record the messages, so they may not be signed yet. The request is repeated at
+    /// `retry_at`, which is `None` if the validator client will have stopped waiting by then.
     Unavailable { retry_at: Option<Time>, rejection: Rejection },
-    /// This node may sign nothing slashable at the moment. The permit is requested as soon as that changes.
+    /// Signing of blocks and attestations is suspended, for the given reason. The request for the slashing protection database's permission
+    /// is held back until signing resumes.
     Withheld(Reason),
-    /// The decided value is invalid for its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured
-    /// their nodes differently. No permit is requested.
+    /// This node found the data that the cluster agreed on invalid, so it neither signs it nor asks the slashing protection database.
+    /// Either more peers are Byzantine than the cluster tolerates, or the operators have configured their nodes differently.
     Refused(Reason),
-    /// The engine itself rejected every validator, so the ledger has recorded nothing.
+    /// No validator may sign for this duty, because the doppelganger check has not passed. The slashing protection database was not asked,
+    /// and has recorded nothing.
     Denied(BTreeMap<GroupKey, Rejection>),
-    /// The ledger has recorded `roots`, so signatures over them may leave the process. `refused` has the validators that may not sign,
-    /// each with the reason, or with `None` if its permit was granted and then revoked.
+    /// The slashing DB has recorded the signing roots in `roots`, so signatures over them may leave the process. `refused` lists the
+    /// validators that may not sign, each with the reason, or with `None` if permission was granted and then revoked.
     Granted { roots: BTreeMap<GroupKey, Root>, refused: BTreeMap<GroupKey, Option<Rejection>> },
 }
 
 impl PermitStatus {
-    /// Converts the ledger's response into a status. A failed write is retried only until `respond_by`, when the validator client stops
+    /// Builds the status from the slashing protection database's response to a request for permission to sign.
+    ///
+    /// An error becomes `Unavailable`. A retry is scheduled only if it would start before `respond_by`, when the validator client stops
     /// waiting.
     pub(crate) fn from_permit(
         permit: Result<Permit, Rejection>,
@@ -56,8 +61,8 @@ impl PermitStatus {
         }
     }
 
-    /// Withdraws the permission to sign for these validators. Called when the ledger turns out to be outdated, because another process of
-    /// this node may have signed conflicting messages.
+    /// Withdraws the permission to sign for these validators. Called when the slashing protection database turns out to be incomplete: an
+    /// earlier or duplicate process with this node's key shares may have signed conflicting messages.
     pub(crate) fn revoke(&mut self, keys: &BTreeSet<GroupKey>) {
         if let PermitStatus::Granted { roots, refused } = self {
             let revoked = roots.extract_if(.., |key, _| keys.contains(key));
@@ -84,7 +89,8 @@ impl PermitStatus {
     }
 }
 
-/// Summarises the ledger's per-validator rejections of a value: returns the reason for rejecting the value, and the most serious rejection.
+/// Summarises why the slashing protection database would not let validators sign a proposed block or attestation data. `refused` has its
+/// error for each validator. Returns one overall `Reason`, and the most serious of those errors.
 pub(crate) fn why_refused(refused: &[(GroupKey, Rejection)]) -> (Reason, Option<&Rejection>) {
     let find = |is_meant: fn(&Rejection) -> bool| {
         refused.iter().map(|(_, rejection)| rejection).find(|rejection| is_meant(rejection))
@@ -101,7 +107,8 @@ pub(crate) fn why_refused(refused: &[(GroupKey, Rejection)]) -> (Reason, Option<
     }
 }
 
-/// Builds the ledger request for signing `content`.
+/// Builds the request that asks the slashing DB for permission to sign `content`, the duty data from consensus. The request lists the block
+/// or attestations. It is empty for other duty data, which is not slashable.
 pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
     let mut roots = SigningRoots::new(spec);
     let items = match content {
@@ -125,7 +132,8 @@ pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
     Request { duty: DutyId { slot: duty.slot, kind }, items }
 }
 
-/// The slashable messages that validators would sign for the content.
+/// Returns the slashable message that each validator would sign if consensus decided on `content`: a block's slot, or an attestation's
+/// source and target epochs. Empty if `content` is neither a block nor attestation data.
 pub(crate) fn signables(content: &Content) -> Vec<(GroupKey, Signable)> {
     match content {
         Content::Attester(set) => set.iter().map(|(key, datum)| (*key, vote(&datum.data))).collect(),

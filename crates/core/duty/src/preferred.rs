@@ -12,8 +12,11 @@ use qbft::PeerIndex;
 /// The maximum number of proposer preferences kept per slot. Each reorg that changes the dependent root adds one entry.
 const MAX_BRANCHES: usize = 8;
 
-/// The published proposer preferences, and those that peers have signed. This type does not limit its own size: the caller must pass only
-/// slots within a few epochs of the present, and must call [`Preferred::forget_before`].
+/// Stores proposer preferences (Gloas) at two stages: those that peers have partially signed, and those that the cluster has fully signed
+/// and published.
+///
+/// This type does not limit its own size: the caller must pass only slots within a few epochs of the present, and must call
+/// [`Preferred::forget_before`].
 #[derive(Clone, Debug, Default)]
 pub struct Preferred {
     /// The published preferences of each slot, ordered by when they were last published.
@@ -66,14 +69,14 @@ impl Preferred {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node should fall back from the scheduled gas limit in `wanted` to the gas limit in the validator's registration. True
-    /// if no preferences are published yet, and a peer has signed preferences that differ from `wanted` only in the gas limit.
+    /// Whether this node should change the gas limit in its proposer preferences, so that the cluster can agree on one. A threshold of
+    /// nodes must sign the same limit.
     ///
-    /// Earlier releases and validator clients do not use the scheduled limit, and a peer's beacon node may have a different schedule. Only
-    /// the registered limit is known to all nodes, and preferences with that limit are better than none.
+    /// `wanted` has the limit from the network's `GAS_LIMIT_SCHEDULE`. Peers may ignore that schedule, or have a different one. The
+    /// fallback is the limit in the validator's builder registration, which all nodes know.
     ///
-    /// One such peer is enough, even if other peers have signed `wanted`. Their signatures may be invalid, so only publication shows that
-    /// `wanted` has reached the threshold.
+    /// True if no preferences are published yet, and any peer has signed preferences that differ from `wanted` only in the gas limit. It
+    /// does not matter how many peers have signed `wanted`, because their signatures may be invalid.
     ///
     /// Call this only after the peers have had time to sign. Otherwise the result depends only on the fastest peer.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {

@@ -1,5 +1,8 @@
-//! Tracks peers through their status messages: which speak the fast protocol, which can lead a round, and their round-trip times. An *old*
-//! peer is one that speaks only Charon's protocol.
+//! Tracks peers through the status messages that Phalanx nodes exchange every second: which peers are ready to take part in consensus, and
+//! their round-trip times.
+//!
+//! A peer that sends them supports the *fast protocol*, Phalanx's extension of Charon's protocol. An *old* peer speaks only Charon's
+//! protocol.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -27,7 +30,8 @@ const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 /// longer arrives in that time.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
-/// A peer's round-trip time is the median of this many samples, so that one status queued behind a block has no effect.
+/// A peer's round-trip time is the median of this many samples. This ignores an outlier, such as a status message that had to wait while a
+/// large block was sent on the same connection.
 const SAMPLES: usize = 5;
 
 /// Tracks each peer's availability, protocol support and round-trip time.
@@ -43,7 +47,7 @@ struct Peer {
     connected_at: Option<Time>,
     /// The peer's latest status message on the current connection, and when it arrived.
     status: Option<(Time, PeerStatus)>,
-    /// Whether the peer spoke the fast protocol on its last connection.
+    /// Whether the peer supported Phalanx's own protocol, rather than only Charon's, before it last disconnected.
     was_fast: bool,
     round_trips_ns: VecDeque<i64>,
 }
@@ -59,10 +63,11 @@ impl Peer {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
     }
 
-    /// Whether the peer is treated as speaking only Charon's protocol.
+    /// Whether the peer is treated as speaking only Charon's protocol, because it has not sent Phalanx's periodic status message on this
+    /// connection.
     ///
-    /// A peer that spoke the fast protocol before it reconnected gets a grace period to send its first status message. Otherwise this node
-    /// would fall back to Charon's protocol right after the reconnect, and send the peer a requested block in full, with its blobs.
+    /// A peer that sent those messages before it reconnected gets a grace period for the first one. Otherwise each reconnect would briefly
+    /// force this node back to Charon's protocol, which sends blocks in full, with their blobs.
     fn is_old(&self, now: Time) -> bool {
         self.is_surely_old(now) || (self.connected_at.is_some() && self.status.is_none() && !self.was_fast)
     }
@@ -92,8 +97,10 @@ impl Presence {
         }
     }
 
-    /// Records a peer's status message. Returns true if the status may change which consensus instances the peer takes part in, or whether
-    /// consensus needs longer round timers because of high latency.
+    /// Records a peer's periodic status message. Among other things, it says from which slot the peer votes in consensus, for which duties
+    /// it has no data, and whether its latency is high.
+    ///
+    /// Returns true if any of these three has changed, or if there was no recent status from the peer.
     pub(crate) fn note_status(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
@@ -112,11 +119,13 @@ impl Presence {
         is_new
     }
 
-    /// Handles a vote or a signature from the peer, which shows that the peer is running. A running Phalanx peer also sends a status
-    /// message every second. So if this peer's last status has expired, the peer is now treated as speaking only Charon's protocol.
+    /// Handles a consensus vote or a signature from the peer, which shows that it is running.
     ///
-    /// This corrects a race when a peer restarts with other software. A delayed status from the old process can arrive after the reconnect,
-    /// and make the new process look like Phalanx.
+    /// A running Phalanx peer also sends a status message every second, whereas Charon sends none. So if this peer is active but its last
+    /// status has expired, it is treated as Charon from now on.
+    ///
+    /// This matters when an operator replaces Phalanx with Charon. A late status from the old process could otherwise leave the new one
+    /// marked as Phalanx.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -134,16 +143,17 @@ impl Presence {
         Some(Time(status.sent_at.0.saturating_add(now.0.saturating_sub(at.0))))
     }
 
-    /// Whether this node may use the consensus shortcuts of the Phalanx-only fast protocol. A quorum must support them, and no connected
-    /// peer may be limited to Charon's protocol.
+    /// Whether this node may use Phalanx's faster consensus rules, such as skipping the round of an offline leader. A quorum must support
+    /// them, and no connected peer may be limited to Charon's protocol.
     ///
     /// A quorum alone is not enough, because it may include a Byzantine peer. If that peer withholds its vote, consensus needs the vote of
-    /// the Charon peer, which does not follow the shortcuts.
+    /// the Charon peer, which does not follow these rules.
     pub(crate) fn allows_fast(&self, now: Time) -> bool {
         self.speaking(now).count() >= self.needed && self.old(now).next().is_none()
     }
 
-    /// Returns the peers that have recently sent a status.
+    /// Returns the peers whose periodic status message has arrived within the last `SILENCE_MS`. These peers are online and support
+    /// Phalanx's own protocol.
     pub(crate) fn speaking(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some())
     }
@@ -172,24 +182,27 @@ impl Presence {
         self.those(move |peer| peer.is_old(now))
     }
 
-    /// Returns the connected peers that may speak only Charon's protocol, because they have sent no status on this connection. This
-    /// includes peers that spoke the fast protocol before, since they may have restarted with other software.
+    /// Returns the connected peers that may speak only Charon's protocol, because they have not sent Phalanx's periodic status message on
+    /// this connection. This includes peers that sent it on an earlier connection, since they may have restarted with other software.
     pub(crate) fn possibly_old(&self) -> impl Iterator<Item = PeerIndex> {
         self.those(|peer| peer.connected_at.is_some() && peer.status.is_none())
     }
 
-    /// Returns the peers that certainly speak only Charon's protocol, excluding those whose first status may still be in flight.
+    /// Returns the peers that certainly speak only Charon's protocol. They have been connected for at least `SILENCE_MS` without sending
+    /// the status message that Phalanx nodes send every second.
     pub(crate) fn surely_old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_surely_old(now))
     }
 
-    /// The peers whose validator clients sign only full blocks.
+    /// Returns the peers that report that their validator client cannot sign blinded blocks. A consensus leader must then propose its block
+    /// with the payload included.
     pub(crate) fn needing_full_blocks(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.needs_full_blocks))
     }
 
-    /// Whether the peer can be expected to vote in the duty's instance, and to propose if it leads. A peer that speaks only Charon's
-    /// protocol sends no status, so it is assumed to be present.
+    /// Whether the peer can be expected to vote in consensus on `duty`, and to propose if it is the leader. A Phalanx peer reports this in
+    /// its periodic status message. A connected peer that speaks only Charon's protocol sends no such message, so it is assumed to take
+    /// part.
     pub(crate) fn is_present(&self, peer: PeerIndex, duty: Duty, now: Time) -> bool {
         let is_ready = |status: &PeerStatus| {
             status.votes_from.is_some_and(|first| first <= duty.slot) && !status.failed.contains(&duty)
@@ -207,35 +220,39 @@ impl Presence {
             .map_or(0, |last| round_trips.get(last).copied().unwrap_or(ASSUMED_ROUND_TRIP_NS))
     }
 
-    /// Returns the base round timeout, derived from the round-trip time to the nearest quorum. If a consensus round takes longer, this node
-    /// asks its peers to move to the next round without waiting for the QBFT timer. The caller doubles the timeout if rounds keep timing
-    /// out.
+    /// Returns how long a consensus round should take at most, given the round-trip time to the fastest peers that form a quorum with this
+    /// node.
+    ///
+    /// If a round takes longer, this node asks its peers to skip to the next one, instead of waiting for QBFT's fixed round timer. The
+    /// caller doubles the returned timeout if rounds keep timing out.
     pub(crate) fn round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now))
     }
 
-    /// Whether the latency to even the nearest quorum is too high for a round to finish within the standard QBFT timer.
+    /// Whether the network is too slow for a consensus round to finish within QBFT's standard one-second timer. Only the round-trip times
+    /// to the fastest peers that make up a quorum count.
     pub(crate) fn has_slow_lines(&self, now: Time) -> bool {
         self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
 
-    /// Returns the peers that report, in their latest status message, that their latency to a quorum is too high for the standard QBFT
-    /// timer.
+    /// Returns the peers that report high network latency in their latest status message. Even with its fastest connections, such a peer
+    /// cannot finish a consensus round within QBFT's usual one second.
     pub(crate) fn with_slow_lines(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// Returns the base round timeout for consensus on a block. It is at least `round_timeout_ns`, which allows only for the latency to the
-    /// nearest quorum.
+    /// Returns how long a round of consensus on a block may take before this node asks its peers to skip it.
     ///
-    /// That quorum may include a Byzantine peer that withholds its vote, so that the round times out and it becomes the next leader. So
-    /// this timeout also leaves time for the slowest peer's vote. That peer may be Byzantine too, so the timeout derived from its latency
-    /// is capped at one second.
+    /// Other duties wait only long enough for the fastest quorum of peers. With that timeout, a malicious peer in the quorum could withhold
+    /// its vote, make the round fail, and pick the block as the next leader. So for blocks, the timeout also leaves time for the slowest
+    /// peer's vote.
+    ///
+    /// A slow peer can raise the timeout to one second at most, because it could be slow on purpose.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }
 
-    /// Returns the longest that a round's messages can take, whichever peers form the quorum.
+    /// Estimates how long a consensus round takes in the worst case, when it needs the vote of the peer with the highest round-trip time.
     pub(crate) fn longest_round_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.farthest_ns(now))
     }
@@ -254,7 +271,8 @@ impl Presence {
     }
 }
 
-/// Derives a round timeout from a round-trip time. A round needs two round trips; the rest is for validating the value.
+/// Returns the timeout for a consensus round: three round trips plus 100 ms. The messages take two round trips, and the remaining time is
+/// for validating the proposal.
 fn round_timeout_ns(round_trip_ns: i64) -> i64 {
     3 * round_trip_ns + 100_000_000
 }

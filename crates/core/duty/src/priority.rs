@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// In Charon's priority protocol, the name of the list of versions that a node supports.
+/// The name of the list in which a node ranks the versions that it supports. Nodes exchange such lists to find the options that they have
+/// in common (the priority protocol).
 pub const VERSIONS: &str = "version";
 /// In Charon's priority protocol, the name of the list of protocols that a node supports.
 pub const PROTOCOLS: &str = "protocol";
-/// The priority topic that lists the block types that a node accepts.
+/// In Charon's priority protocol, the name of the list of block types that a node accepts.
 pub const PROPOSALS: &str = "proposal";
-/// The entry in the `PROPOSALS` topic that means that a node accepts builder blocks.
+/// The entry that a node puts in its list of accepted block types (`PROPOSALS`) if it accepts blocks from external builders.
 pub const BUILDER: &str = "builder";
 
 /// Each of a peer's ranked lists, such as its supported versions, must have fewer entries than this.
@@ -21,40 +22,44 @@ pub const MAX_TOPICS: usize = 100;
 /// One peer's ranked preferences for each topic, such as versions and protocols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPriorities {
-    /// The peer's libp2p ID in base58. Scoring processes the peers in the order of their IDs, which breaks ties between equal scores.
+    /// The peer's libp2p ID in base58. The peers' lists are merged in the order of these IDs, so that all nodes break ties in the merged
+    /// ranking the same way.
     pub peer_id: String,
-    /// The duty that identifies this exchange, in which the nodes send each other their ranked lists of supported versions, protocols and
-    /// block types.
+    /// Identifies the exchange that this message belongs to. Once per epoch, the nodes tell each other which versions, protocols and block
+    /// types they support. Each exchange is a duty of the kind `InfoSync`, with its own slot.
     pub duty: crate::Duty,
-    /// The peer's priorities for each topic, most preferred first.
+    /// The peer's ranked lists of what it supports, one for each subject (topic), such as versions or protocols.
     pub topics: Vec<Topic>,
 }
 
-/// The priorities of one peer on one topic.
+/// One named list of the options that a peer supports, such as its versions, in order of preference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// The name of the ranked list, such as `version` or `protocol`.
+    /// What the peer is ranking, such as `version` for the software versions that it supports, or `protocol` for the protocols.
     pub topic: String,
-    /// The supported options, most preferred first.
+    /// The options that the peer supports for `topic`, most preferred first. For the topic `version`, these are version strings.
     pub priorities: Vec<String>,
 }
 
 /// One peer's ranked lists of the versions, protocols and block types that it supports, signed by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedPriorities {
-    /// The priorities.
+    /// The peer's ranked lists, ID and duty, which `signature` covers.
     pub preferences: PeerPriorities,
     /// The node's signature.
     pub signature: Vec<u8>,
 }
 
-/// A ranking of the versions, protocols and block types that enough peers support, as proposed by a consensus leader. Includes the peers'
-/// signed lists that it was computed from.
+/// The versions, protocols and block types that enough nodes support, in order of their combined preference.
+///
+/// A consensus leader computes this from each node's signed list of preferences, and proposes it to the cluster. The signed lists are
+/// included, so that peers can check the result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
     /// The peers' signed, ranked lists of the versions, protocols and block types that they support, as received by the leader.
     pub reports: Vec<SignedPriorities>,
-    /// One merged ranking for each topic, such as versions or protocols, computed from the peers' lists in `reports`.
+    /// The result of merging the nodes' preferences. Has one entry per topic, such as `version` or `protocol`, with the options that enough
+    /// nodes support, most preferred first.
     pub topics: Vec<Scored>,
 }
 
@@ -84,9 +89,11 @@ impl CommonPriorities {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Whether the merged ranking that a consensus leader proposed (`self.topics`) follows from the peers' ranked lists (`self.reports`).
-    /// Recomputes the ranking, keeping the options that at least `minimum` peers list, and compares the scores. All lists must be for
-    /// `duty`. The order of `self.topics` does not matter.
+    /// Verifies the consensus leader's result for the versions, protocols and block types that the nodes have in common.
+    ///
+    /// Each peer has ranked the ones that it supports (`self.reports`). This merges those rankings again, keeping the entries that at least
+    /// `minimum` peers list. Returns true if the outcome matches the leader's (`self.topics`, in any order), and all rankings were sent for
+    /// `duty`.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -100,10 +107,11 @@ impl CommonPriorities {
     }
 }
 
-/// The priorities for one topic that enough peers share, with their scores.
+/// The result of merging the peers' ranked lists on one subject (topic), such as versions. Holds the options that at least the required
+/// number of peers list, each with a score for how strongly they prefer it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scored {
-    /// The name of the ranked list that was scored, such as `version` or `protocol`.
+    /// What kind of option `priorities` ranks, such as `version` or `protocol`.
     pub topic: String,
     /// The options, such as version or protocol names, with their scores, highest first. Each peer that lists an option adds
     /// `MAX_PRIORITIES` to its score, minus the option's index in that peer's list.
@@ -113,25 +121,26 @@ pub struct Scored {
 /// Why the peers' ranked lists of versions, protocols and block types cannot be merged into one ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
-    /// No peer sent its priorities.
+    /// There are no lists to merge, because no peer sent any.
     #[error("no peer sent preferences")]
     Empty,
-    /// The priorities are for different duties.
+    /// The peers' lists of supported options do not all belong to the same exchange: their `duty` fields differ.
     #[error("the preferences are for different duties")]
     DifferentDuties,
-    /// A peer occurs twice.
+    /// The same peer ID appears twice among the peers' rankings of their supported versions, protocols and block types.
     #[error("a peer sent preferences twice")]
     DuplicatePeer,
-    /// A peer lists too many topics.
+    /// A peer sent rankings for more than `MAX_TOPICS` topics. In Charon's priority protocol, a topic is something for the nodes to agree
+    /// on, such as the version or the protocol to use.
     #[error("a peer listed more than {MAX_TOPICS} topics")]
     TooManyTopics,
-    /// A peer sent two ranked lists with the same name (*topic*), such as two lists of versions.
+    /// A peer sent two lists with the same name (topic), such as two lists of supported versions.
     #[error("a peer listed a topic twice")]
     DuplicateTopic,
     /// One of a peer's ranked lists contains the same option twice, such as the same version.
     #[error("a peer listed a priority twice")]
     DuplicatePriority,
-    /// A peer lists too many priorities.
+    /// One of a peer's lists, such as its supported versions, has `MAX_PRIORITIES` or more entries.
     #[error("a peer listed {MAX_PRIORITIES} or more priorities")]
     TooManyPriorities,
 }
@@ -197,10 +206,11 @@ fn check(preferences: &[&PeerPriorities]) -> Result<(), PriorityError> {
 }
 
 impl PeerPriorities {
-    /// Validates one peer's priorities.
+    /// Checks that this peer's lists of supported options (versions, protocols and so on) are within the size limits and have no
+    /// duplicates.
     ///
     /// # Errors
-    /// There are too many topics or priorities, or one is listed twice.
+    /// There are too many lists, a list is too long, two lists have the same name, or a list repeats an option.
     pub fn check(&self) -> Result<(), PriorityError> {
         if self.topics.len() > MAX_TOPICS {
             return Err(PriorityError::TooManyTopics);

@@ -11,17 +11,17 @@ use crate::DutyKind;
 pub enum Reason {
     /// No validator of the cluster has this duty.
     NotOurDuty,
-    /// The slot is too far ahead.
+    /// The duty's slot is too far in the future. Most duties are accepted at most one slot ahead of this node's clock.
     TooEarly,
     /// The duty's deadline has passed.
     Expired,
-    /// The local beacon node did not deliver the value that was to be agreed on.
+    /// The local beacon node did not return the data for the duty, such as attestation data or a block.
     BeaconNodeSilent,
     /// Consensus reached no decision, because too few peers took part.
     Undecided,
     /// Too few partial RANDAO reveals for a block.
     RandaoIncomplete,
-    /// The ledger refused to permit the signature.
+    /// The slashing protection database (the ledger) refused to allow the signature.
     LedgerRefused,
     /// The ledger could not write to disk.
     LedgerUnavailable,
@@ -35,17 +35,17 @@ pub enum Reason {
     WrongSignature,
     /// What was signed is not what the cluster decided.
     NotTheDecidedValue,
-    /// Too many requests are already pending.
+    /// A request from the validator client was refused, because too many of its requests or signature checks are already pending.
     TooManyRequests,
-    /// The value is empty, or is for a different kind of duty.
+    /// The data proposed in consensus is empty, or is for a different kind of duty.
     WrongKindOfValue,
-    /// The value includes a validator that is not on duty.
+    /// The data proposed in consensus includes a validator that does not have this duty.
     ForeignValidator,
-    /// The value leaves out validators that are on duty.
+    /// The data proposed in consensus leaves out validators that have this duty.
     OmitsValidators,
-    /// The value gives a validator a different committee position than the beacon node does.
+    /// The data proposed in consensus gives a validator a different committee position than the local beacon node does.
     WrongCommittee,
-    /// The value is for another slot.
+    /// The duty data that the consensus leader proposed is for a different slot than the duty.
     WrongSlot,
     /// The source or target epoch is wrong for the slot.
     WrongEpoch,
@@ -54,13 +54,15 @@ pub enum Reason {
     /// The beacon nodes returned attestation data, but too few of them have agreed on its source and target checkpoints to satisfy this
     /// node's settings.
     CheckpointsUnconfirmed,
-    /// This node's beacon nodes contradict the decided source checkpoint. Checked only if the signing threshold is larger than the
-    /// consensus quorum. Otherwise the nodes that decided can complete the signature on their own, so refusing would not stop the
-    /// attestation.
+    /// This node's beacon nodes contradict the source checkpoint that the cluster agreed on.
+    ///
+    /// Checked only if the signing threshold is higher than the consensus quorum. Otherwise the nodes that agreed are enough to sign the
+    /// attestation, so this node could not stop it by refusing.
     SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
-    /// The local beacon node has not responded yet.
+    /// The consensus leader's proposal cannot be validated yet, because the local beacon node has not returned the duty data to compare it
+    /// with.
     OwnViewMissing,
     /// The block has the wrong proposer.
     WrongProposer,
@@ -70,27 +72,30 @@ pub enum Reason {
     WrongRandao,
     /// The block pays a fee recipient other than the cluster's.
     WrongFeeRecipient,
-    /// The block pays the wrong fee recipient. The cluster had published no proposer preferences, which would have announced the right one.
+    /// The block pays the wrong fee recipient, and the cluster had published no proposer preferences for the slot (Gloas). Those
+    /// preferences are how the network learns the validator's fee recipient.
     NoPreferences,
     /// Signing the value would be slashable.
     LedgerRefusesValue,
-    /// The node started while the duty may have been under way.
+    /// This node started too recently to vote in the duty's consensus, which may already have begun. It only follows the result.
     StartedLate,
-    /// The nodes were switching to new key shares.
+    /// The duty was missed because it fell in the first slot after a key rotation, when too few nodes had restarted with their new key
+    /// shares.
     Switch,
     /// Too few partial selection proofs to determine who aggregates.
     SelectionsMissing,
     /// The validator does not aggregate in this slot.
     NotAnAggregator,
-    /// The attestation data to aggregate was not decided.
+    /// The cluster did not reach consensus on the slot's attestation data, so there is nothing to aggregate.
     AttestationUndecided,
     /// The nodes signed different head blocks in their sync committee messages.
     HeadsDiffer,
     /// A sync contribution needs the cluster's sync committee message, but that message's partial signatures have not been combined.
     SyncMessageIncomplete,
-    /// The contribution is for a different block than the cluster's sync committee message.
+    /// The proposed sync contribution is for a different block root than the one that the validator signed in its sync committee message
+    /// for the slot.
     OtherBlock,
-    /// The value gives different aggregates to validators in the same committee.
+    /// The data proposed in consensus gives different aggregates to validators in the same committee.
     AggregatesDiffer,
     /// The aggregate is missing attestations that the local beacon node has.
     ThinAggregate,
@@ -100,9 +105,10 @@ pub enum Reason {
     BuilderNotWanted,
     /// Too many exits are already waiting for signatures.
     TooManyExits,
-    /// The rollback check has not yet confirmed that the ledger is up to date.
+    /// Signing is held back because this node has not yet ruled out that its slashing protection database (the ledger) is an outdated copy.
     LedgerUnwitnessed,
-    /// Two processes are running as this node, and this is the newer one.
+    /// Signing is suspended because two processes are running with this node's identity, and the local process started later than the
+    /// other.
     RunTwice,
     /// A validator of the cluster is slashed, and the operator has not acknowledged that.
     Brake,
@@ -119,16 +125,19 @@ pub enum Reason {
     /// The attestation votes for a block of the same slot, and claims that the block's payload was present. The payload cannot be present
     /// that early.
     PayloadTooEarly,
-    /// The leader's list of commonly supported versions, protocols and block types does not follow from the peers' reports.
+    /// The consensus leader's merged list of supported versions, protocols and block types is wrong. Recomputing it from the nodes' own
+    /// lists gives a different result.
     WrongPriorities,
     /// The numbers of blobs and proofs do not match the block's commitments.
     BlobsMissing,
-    /// The block's parent is too old. The block would skip two blocks of the local beacon node's chain, or one block that arrived in time
-    /// for its slot's attestations.
+    /// The proposed block builds on a parent that is too old. It would orphan two or more blocks of the local beacon node's chain, or a
+    /// single block that arrived before its slot's attestations were due.
     StaleParent,
-    /// The proposed block drops its parent's payload, whereas the local beacon node builds on that payload.
+    /// The proposed block treats its parent's execution payload as missing (Gloas), but the local beacon node has that payload and builds
+    /// on it.
     ParentPayloadDropped,
-    /// The block's bid or payload pays too little.
+    /// The proposed block pays the proposer too little: its bid is below `--builder-min-bid`, or its bid or empty payload is worth clearly
+    /// less than this node's own block.
     PaysTooLittle,
     /// The attestation's head does not descend from its target checkpoint.
     HeadOffTarget,
@@ -155,21 +164,21 @@ pub enum Reason {
 /// The steps of a duty, in order. A missed duty stopped at one of these steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
-    /// The beacon node reports who has the duty.
+    /// The first step of a duty: learning from the beacon node which validators have it.
     Schedule,
-    /// Selection proofs determine who aggregates.
+    /// The step of a duty in which the nodes combine selection proofs, to learn which validators aggregate.
     Select,
-    /// The beacon node supplies the value to sign.
+    /// The step of a duty in which the node fetches the data to sign, such as a block, from its beacon node.
     Fetch,
     /// The cluster agrees on the value.
     Agree,
-    /// The slashing ledger permits signing the value.
+    /// The step of a duty in which the slashing DB checks and records the agreed block or attestation, and so permits signing it.
     Permit,
     /// The validator client signs the value.
     Sign,
     /// The nodes exchange what their validator clients signed.
     Exchange,
-    /// The beacon node accepts the fully signed message.
+    /// The last step of a duty: submitting the fully signed message to the beacon node.
     Publish,
 }
 
@@ -190,7 +199,7 @@ impl Step {
 }
 
 impl Reason {
-    /// Every reason, in the order of the operator's handbook.
+    /// Every reason why a duty or request can fail, in declaration order. docs/operate/reasons.md documents them for operators.
     pub const ALL: [Reason; 68] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
@@ -272,7 +281,7 @@ impl Reason {
         Reason::ALL.into_iter().find(|reason| reason.code() == code)
     }
 
-    /// The step at which a duty stops for this reason.
+    /// Returns the stage of a duty that this failure belongs to, such as fetching the data, reaching consensus or signing.
     pub const fn step(self) -> Step {
         match self {
             Reason::NotOurDuty
@@ -379,12 +388,13 @@ impl Reason {
         self.entry_for(kind).text
     }
 
-    /// Returns only the cause from the explanation for a duty of this kind, without the advice.
+    /// Returns the first part of the operator-facing message from `text_for`: what went wrong, without the advice on what to do.
     pub const fn cause_for(self, kind: DutyKind) -> &'static str {
         self.entry_for(kind).cause
     }
 
-    /// Returns only the advice from the explanation for a duty of this kind, if there is any.
+    /// Returns the second part of the operator-facing message from `text_for`: what to do about the failure. `None` if the message gives no
+    /// advice.
     pub const fn step_for(self, kind: DutyKind) -> Option<&'static str> {
         self.entry_for(kind).step
     }

@@ -1,9 +1,12 @@
-//! The rollback check detects two dangers: a slashing ledger that was replaced by an old copy, and a node that runs twice. For this, each
-//! node remembers what its peers have signed (docs/protocol/rollback-check.md).
+//! The rollback check detects two dangers: a slashing DB that was replaced by an old copy, and two processes running as the same node. For
+//! this, each node remembers what its peers have signed (docs/protocol/rollback-check.md).
 //!
-//! The parts are independent. `links` tracks how long each peer has been in unbroken contact with this node. `duplicates` finds peers that
-//! run twice. `own_duplicates` decides whether this node runs twice. `trust` decides when the local ledger can be trusted. It also decides
-//! what may be signed before then.
+//! The submodules are independent:
+//!
+//! - `links` tracks how long each peer has been in unbroken contact with this node.
+//! - `duplicates` finds peers that are running two processes.
+//! - `own_duplicates` decides whether a second process is running as this node.
+//! - `trust` decides when the local slashing DB counts as up to date, and what may be signed before then.
 
 pub(crate) mod duplicates;
 mod links;
@@ -27,7 +30,7 @@ use trust::{Clearance, Trust};
 /// The highest source epoch, target epoch and block slot seen in one node's signatures, for each validator.
 pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 
-/// The watermarks of each peer.
+/// The highest source epoch, target epoch and block slot that each peer was seen to sign, for each validator.
 pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 
 /// A node's record of its peers' signatures, in the form that is stored on disk.
@@ -35,12 +38,13 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 pub struct PeerMemory {
     /// For each peer and validator, the highest epochs and slot that the peer was seen to sign.
     pub seen: PeerWatermarks,
-    /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset it.
+    /// When this node began recording its peers' signatures. This tells a peer how far back it can rely on the record when it checks its
+    /// own slashing DB. Downtime of up to one slot does not reset it.
     pub since: Time,
     /// The time since which each peer's messages have arrived without a gap. Lists only the peers that were still in contact when this
     /// record was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this `PeerMemory` was saved. Signatures that peers sent after this time are not in `seen`.
+    /// When this record was saved to disk. It covers no signatures that peers sent after this time.
     pub until: Time,
 }
 
@@ -53,25 +57,30 @@ pub struct InstanceId {
     pub nonce: [u8; 16],
 }
 
-/// Requests what the recipient has seen from this node: the highest signed epochs and slot, and any duplicate process. The rollback check
-/// sends this query to each peer twice a slot.
+/// Asks a peer for the highest epochs and slot that it has seen this node sign, and whether it sees a second process running as this node.
+/// Sent to each peer twice a slot, to detect an outdated slashing DB or a node that was started twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatermarkQuery {
-    /// The process that sends the query.
+    /// Identifies the sending process, so that the recipient can tell apart two processes that run as the same node.
     pub instance: InstanceId,
-    /// The timestamp from the recipient's last reply, echoed back. Only a process that received that reply can know it, so it proves that
-    /// the sender was running at that time.
+    /// The `at` timestamp of the last `WatermarkReply` that this process got from the peer, or `None` before the first reply. Echoing it
+    /// proves to the peer that this process was running when that reply was sent.
     pub echo: Option<Time>,
     /// Whether the reply should include the highest epochs and slot that the recipient has seen the sender sign. The sender checks its own
     /// slashing ledger against them.
     pub wants_watermarks: bool,
 }
 
-/// A peer's report of what it has seen from the querying node: the highest signed epochs and slots (*watermarks*), and any second process
-/// with that node's identity. The querying node uses it to detect an outdated slashing ledger, or that it is running twice.
+/// A peer's response to a `WatermarkQuery`.
+///
+/// It gives the highest epochs and slots that the peer has seen the querying node sign, which reveal an outdated slashing DB. It also says
+/// whether the peer sees two processes running as that node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatermarkReply {
-    /// When the peer replied, by the peer's clock. The next query repeats this time.
+    /// When the peer replied, by the peer's clock.
+    ///
+    /// The querying process echoes this in its next query, which proves that it was running at that time. From such echoes, the peer learns
+    /// the period in which each process ran. If two periods overlap, the querying node is running twice.
     pub at: Time,
     /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query set `wants_watermarks`.
     pub seen: Option<Watermarks>,
@@ -83,12 +92,14 @@ pub struct WatermarkReply {
     pub duplicate: Option<InstanceId>,
 }
 
-/// Identifies a query, so that the reply can be matched to it.
+/// Identifies an incoming `WatermarkQuery`, so that this node's reply can be matched to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatermarkQueryId(pub u64);
 
-/// The state of the rollback check, which detects an outdated slashing ledger or a second process with this node's keys. Holds the highest
-/// signatures seen from each peer, and what the peers have reported about this node's own signatures and processes.
+/// The state of the rollback check, which detects an outdated slashing DB or a second process with this node's keys.
+///
+/// Nodes run the check for each other. So this holds both the highest epochs and slot that each peer was seen to sign, and what the peers
+/// have reported about this node.
 #[derive(Debug)]
 pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
@@ -102,19 +113,21 @@ pub(crate) struct RollbackCheck {
     peers_began: BTreeMap<PeerIndex, Time>,
     /// For each validator, the highest epochs and slot of the partial signatures that this process has sent to peers.
     sent: Watermarks,
-    /// For each validator, the highest epochs and slot that another process has signed with this node's key shares. Peers reported these
-    /// signatures, and the ledger was updated from their reports.
+    /// For each validator, the highest epochs and slot that peers have seen signed with this node's key shares, but not by this process.
+    /// The signer may be an earlier run of this node, or a second running copy. The slashing DB has been updated from the same peer
+    /// reports.
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// What this node was allowed to sign when `poll_clearance_change` last ran.
+    /// Which attestations and blocks this node was allowed to sign when that was last checked. Kept to detect a change, after which
+    /// held-back duties are retried.
     previous_clearance: Clearance,
-    /// Whether the latest attestation was withheld because of a low source epoch. The ledger may have lost an earlier attestation, and the
-    /// new one could surround it, which is slashable. The risk ends once the chain justifies a later epoch.
+    /// Whether the latest attestation was held back because it could be a surround vote. Its source epoch was low enough to surround an
+    /// earlier attestation that may be missing from the slashing DB. The risk ends once the chain justifies a later epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
-    /// The timestamp in each peer's latest reply, by that peer's clock. The next query echoes it, which proves to the peer that this
-    /// process was running at that time. The peer uses this to detect two processes of this node that run at once.
+    /// The timestamp in each peer's latest `WatermarkReply`, by that peer's clock. This node's next `WatermarkQuery` echoes it, which
+    /// proves that this process was running at that time. The peer uses this to detect two processes of this node that run at once.
     reply_timestamps: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
@@ -145,9 +158,8 @@ impl RollbackCheck {
 
     /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart.
     ///
-    /// This node also tells its peers since when its record has no gaps, so that they know how far back they can rely on it. If the node
-    /// was down for at most `max_downtime_ns`, the peers resend the signatures that it missed, so that time stays `memory.since`. After a
-    /// longer downtime, it is the time of the restart.
+    /// If the node was down for at most `max_downtime_ns`, the peers resend the signatures that it missed, so the record still counts as
+    /// complete back to `memory.since`. After a longer downtime, it counts as complete only from the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -162,20 +174,25 @@ impl RollbackCheck {
         }
     }
 
-    /// Records a peer's signature by raising that peer's watermark for the validator.
+    /// Records that `peer` signed the epochs or slot in `highest` for the validator `key`. Only the highest values seen are kept.
     pub(crate) fn see(&mut self, peer: PeerIndex, key: GroupKey, highest: Watermark) {
         raise(self.seen.entry(peer).or_default(), key, highest);
     }
 
-    /// Records a peer's query. The query shows that the link to the peer is alive, and identifies the peer's running process.
+    /// Records a peer's periodic query, with which it can ask what this node has seen it sign.
+    ///
+    /// The query shows that the peer is still in contact. It also identifies the sending process, so this node can detect that two
+    /// processes are running as the same peer.
     pub(crate) fn record_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
         self.links.record_query(peer, now);
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores two times from a peer's reply: when the peer started recording signatures (`peer_recording_since`), and since when it has
-    /// been in uninterrupted contact with this node (`linked_since`). The peer has seen everything that this node signed after both times.
+    /// Stores how far back a peer's record of this node's signatures is complete. That is the later of two times from its reply: when it
+    /// started keeping the record (`peer_recording_since`), and when its uninterrupted contact with this node began (`linked_since`).
+    ///
+    /// Both times are by the peer's clock. If `clocks_agree` is false, the record is not assumed to be complete for any period.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -191,8 +208,8 @@ impl RollbackCheck {
         self.trust.set_linked_since(peer, linked_since);
     }
 
-    /// Records the epochs or slot of a partial signature that this process sends to its peers. When a peer later reports that signature, it
-    /// is then not mistaken for another process's.
+    /// Records that this process sent its peers a partial signature for an attestation or a block. When a peer later reports that
+    /// signature, it is then not mistaken for one made by another process with this node's key shares.
     pub(crate) fn note_sent(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.sent, key, highest);
     }
@@ -211,7 +228,8 @@ impl RollbackCheck {
         self.trust.take_claims(peer, claimed, &self.sent, limit, now)
     }
 
-    /// Notes what another process signed with this node's shares.
+    /// Records a signature that peers have seen from this node but that was missing from its slashing DB. An earlier or duplicate process
+    /// must have made it with this node's key shares. `highest` holds the attestation's epochs or the block's slot.
     pub(crate) fn note_foreign(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.foreign, key, highest);
     }
@@ -229,7 +247,8 @@ impl RollbackCheck {
         }
     }
 
-    /// Returns this node's record of its peers' signatures. The record is saved, so that it survives a restart.
+    /// Returns a snapshot of the highest epochs and slot that this node has seen each peer sign. It is saved across restarts, so that this
+    /// node can still warn a peer whose slashing DB is outdated.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
         let linked = self.links.unbroken(now);
         PeerMemory { seen: self.seen.clone(), since: self.recording_since, linked, until: now }
@@ -244,8 +263,8 @@ impl RollbackCheck {
         self.seen.values().map(Watermarks::len).sum()
     }
 
-    /// Builds the reply to a peer's rollback check query. It reports any duplicate process of that peer and, if requested, the highest
-    /// epochs and slot that this node has seen the peer sign.
+    /// Builds the reply to a peer's `WatermarkQuery`. It says whether a second process is running with that peer's identity. If requested,
+    /// it also gives the highest epochs and slot that this node has seen the peer sign.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let wants_watermarks = query.wants_watermarks;
         // The watermarks are the peer's highest signatures that this node has seen.
@@ -264,12 +283,11 @@ impl RollbackCheck {
         }
     }
 
-    /// Builds the periodic rollback check query for a peer. `wants_watermarks` is true until the peer has reported what it saw this node
-    /// sign.
+    /// Builds the periodic query to a peer. The query asks for the highest epochs and slot that the peer has seen this node sign, unless
+    /// the peer has already reported them.
     ///
-    /// `echo` repeats the timestamp of the peer's last reply. Only a process that received that reply can know the timestamp, so the echo
-    /// proves that this process was running then. If two processes of this node echo overlapping time ranges, the peer knows that both ran
-    /// at once.
+    /// It also echoes the timestamp of the peer's last reply, to prove that this process was running then. The peer can thus tell whether
+    /// two processes of this node were running at the same time.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -278,15 +296,18 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp of the peer's reply, which is by the peer's clock. The next query echoes it, to prove to the peer that this
-    /// process was running at that time. The peer uses this to tell a restart from two processes that run at once.
+    /// Stores the timestamp from a peer's reply, to echo it in the next query to that peer.
+    ///
+    /// Only a process that received the reply can know the timestamp, so the echo proves that this process was running then. The peer uses
+    /// this to tell a restart of this node from two copies that run at once.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }
 
-    /// Returns true if it is time to query the peers, and then schedules the next query.
+    /// Returns true if it is time to send the peers a `WatermarkQuery`, and then schedules the next one.
     ///
-    /// Queries go out twice a slot. They go out twelve times a slot while the rollback check forbids all attestations and blocks.
+    /// Queries go out twice a slot. They go out twelve times a slot while the check for an outdated slashing DB forbids all attestations
+    /// and blocks.
     pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -307,8 +328,9 @@ impl RollbackCheck {
 
     /// Checks whether the attestations or blocks in `items` may be signed. There are two reasons to refuse:
     ///
-    /// - [`Reason::RunTwice`]: an older process of this node is running.
-    /// - [`Reason::LedgerUnwitnessed`]: an item could conflict with a signature that the ledger has lost.
+    /// - [`Reason::RunTwice`]: another process is running as this node, and it started first.
+    /// - [`Reason::LedgerUnwitnessed`]: the slashing DB may be an outdated copy, and an item could conflict with a signature that is
+    ///   missing from it.
     pub(crate) fn check_signing(&mut self, items: &[Item]) -> Result<(), Reason> {
         if self.own_duplicates.forbids_signing() {
             return Err(Reason::RunTwice);
@@ -326,8 +348,8 @@ impl RollbackCheck {
         Ok(())
     }
 
-    /// Returns why the node must not sign attestations of `epoch`, or `None` if it may sign. [`Reason::LedgerUnwitnessed`] means that an
-    /// attestation could conflict with a signature that the ledger has lost.
+    /// Returns why the node must not sign attestations of `epoch`, or `None` if it may sign. [`Reason::LedgerUnwitnessed`] means that the
+    /// slashing DB may be an outdated copy, and an attestation could conflict with one that is missing from it.
     pub(crate) fn withholding_reason(&self, epoch: Epoch) -> Option<Reason> {
         if self.own_duplicates.forbids_signing() {
             return Some(Reason::RunTwice);

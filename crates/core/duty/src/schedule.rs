@@ -49,7 +49,7 @@ pub(crate) struct Schedule {
     /// The latest slot in which each kind of duty was started. Duties start in ascending slot order, so nothing is signed for an earlier
     /// slot after a later one.
     begun: BTreeMap<DutyKind, Slot>,
-    /// The cached time of the next event. No duty starts before then unless the schedule changes.
+    /// The cached next time at which a duty may start or a request for duties may be due. Cleared when the schedule changes.
     quiet_until: Option<Time>,
 }
 
@@ -142,7 +142,8 @@ impl Schedule {
         }
     }
 
-    /// Sets the duties of an epoch.
+    /// Stores the duties that the beacon node has returned for an epoch, replacing those stored earlier. If some kinds of duty are missing
+    /// from the response, keeps the earlier duties of those kinds and schedules another request.
     pub(crate) fn resolve(&mut self, window: &Window, now: Time, mut duties: EpochDuties) {
         self.add_omitted(&mut duties);
 
@@ -219,11 +220,11 @@ impl Schedule {
         is_repeated && self.head.is_some_and(contradicts)
     }
 
-    /// Handles a beacon node response that lacks some of the duties of `epoch`. Schedules a retry if the current slot needs those duties.
-    /// Otherwise they are left to the regular request, which is made at most once a slot.
+    /// Handles a beacon node response that lacks some of the duties of `epoch`. Schedules a quick retry if they are needed in the current
+    /// slot. Otherwise they wait for the next periodic request for duties, which is made at most once a slot.
     ///
-    /// `is_needed_ahead` says that the missing duties are already needed in the last slot before `epoch`. That is true of the sync
-    /// committee. Under Gloas it is also true of the proposers, whose preferences are sent in advance.
+    /// Set `is_needed_ahead` if the missing duties are needed one slot before `epoch` starts. That applies to sync committee duties, and
+    /// from Gloas on to proposer duties, because proposer preferences are sent in advance.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -235,11 +236,12 @@ impl Schedule {
         }
     }
 
-    /// Records that the epoch's duties came only from unhealthy beacon nodes. If their head is too old or unknown, the duties may be wrong,
-    /// and `is_from_lagging_node` returns true for them.
+    /// Records that the duties for `epoch` came only from unhealthy beacon nodes. `stated_head` is the head slot that those beacon nodes
+    /// reported.
     ///
-    /// The shuffling depends on every block up to the end of `epoch - 2`, so a beacon node that is missing one of them returns the wrong
-    /// validators. A beacon node that has reported no head is just starting, and may have lost its blocks.
+    /// The duties depend on every block up to the end of `epoch - 2`. If the head is older than that, the duties are marked as possibly
+    /// wrong (see `is_from_lagging_node`). The same applies if `stated_head` is `None`, because such a beacon node is just starting and may
+    /// have lost its blocks.
     pub(crate) fn note_unhealthy_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
         let is_old = |head: Slot| head.0.saturating_add(1) < seeded_before.0;
@@ -293,8 +295,8 @@ impl Schedule {
         }
     }
 
-    /// Marks the head as *timely* if it is not optimistic and its slot's attestations are not due yet. A timely block gets those
-    /// attestations, so block validation normally rejects a proposal that skips it.
+    /// Records whether the head block arrived on time, meaning that it was verified (not optimistic) before its slot's attestations were
+    /// due. Such a block gets those attestations, so this node normally rejects a proposed block that would orphan it.
     pub(crate) fn time_head(&mut self, window: &Window, now: Time) {
         let is_timely =
             |head: &Head| !head.is_optimistic && now < window.due(Duty::new(head.slot, DutyKind::Attester));
@@ -312,8 +314,10 @@ impl Schedule {
         self.optimistic.range(..=slot).next_back().is_some_and(|(_, is_optimistic)| *is_optimistic)
     }
 
-    /// Marks the epoch's duties as outdated if the proposers' dependent root matches neither of the head's two dependent roots. Which of
-    /// the two applies depends on the fork and on the beacon node's version of the endpoint.
+    /// Marks the epoch's duties as outdated if `head` shows that a reorg has changed the proposers.
+    ///
+    /// A head event carries a previous and a current dependent root. The proposer duties may be based on either, depending on the fork and
+    /// the beacon API version. So they count as outdated only if their dependent root matches neither.
     fn outdate_if_proposers_moved(&mut self, epoch: Epoch, head: &Head) {
         let Some(resolved) = self.epochs.get_mut(&epoch) else { return };
         let root = resolved.proposer_dependent_root;
@@ -342,7 +346,7 @@ impl Schedule {
         }
     }
 
-    /// The latest head.
+    /// Returns the head block that this node last adopted from its beacon nodes' head events, or `None` before the first one.
     pub(crate) fn head(&self) -> Option<&Head> {
         self.head.as_ref()
     }
@@ -420,8 +424,8 @@ impl Schedule {
         self.epochs.get(&window.spec().epoch_of(slot)).is_some_and(|resolved| resolved.is_outdated)
     }
 
-    /// Whether the schedule has nothing to do at `now`: no duty can begin, and no request for duties is due. Uses the time of the next
-    /// event that `settle` cached. Returns false if the schedule has changed since then.
+    /// Whether the schedule has nothing to do at `now`: no duty can begin, and no request to the beacon node for duties is due. This only
+    /// reads a cached time, so it returns false after any change to the schedule, until `settle` recomputes that time.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
         self.quiet_until.is_some_and(|until| now < until)
     }
@@ -445,7 +449,8 @@ impl Schedule {
         self.quiet_until.filter(|until| now < *until).unwrap_or_else(|| self.find_next_event(window, now))
     }
 
-    /// Whether the cached time of the next event matches a freshly computed one.
+    /// A consistency check for tests and the simulator. Returns whether the cached result of `next_event`, the next time at which a duty
+    /// may start or duties must be fetched, matches a freshly computed one.
     pub(crate) fn knows_next_event(&self, window: &Window, now: Time) -> bool {
         self.next_event(window, now) == self.find_next_event(window, now)
     }

@@ -98,7 +98,8 @@ impl Selections {
         self.0.len() >= MAX_HELD
     }
 
-    /// Holds a request until the `missing` proofs are complete, or until `respond_by`.
+    /// Holds the validator client's request for selection proofs until each proof in `missing` has been combined from the nodes' partial
+    /// signatures, or until the deadline `respond_by`.
     pub(crate) fn hold(
         &mut self,
         request: RequestId,
@@ -132,7 +133,8 @@ impl Selections {
         leaving.map(|(request, held)| (request, held.selection_request)).collect()
     }
 
-    /// The earliest deadline of any held request.
+    /// Returns the earliest time at which a validator client's pending request for selection proofs times out. `None` if no request is
+    /// pending.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.0.values().map(|held| held.respond_by).min()
     }

@@ -24,15 +24,15 @@ pub(crate) struct DutyState {
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
     /// A step that is scheduled for later, such as sending the payload envelope or refetching payload attestation data, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
-    /// For a proposal: the full blocks that correspond to blinded ones.
+    /// For a block proposal: the full blocks behind the blinded ones that consensus runs on. Their payloads are needed for publication.
     pub(crate) whole_blocks: WholeBlocks,
-    /// For a payload duty: whether its block is decided but the envelope has not arrived. Stored here because the block's state is dropped
-    /// before this duty is reported.
+    /// For the duty to sign an execution payload envelope (Gloas): whether the cluster has agreed on the block, but its envelope has not
+    /// reached this node. Used to explain a miss, by which time the block's own state has been dropped.
     pub(crate) lacks_envelope: bool,
     /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
-    /// Why this node delayed asking the slashing ledger for permission to sign. Set only if the delay outlasted the duty's slot, so that
-    /// the validator client had already stopped waiting.
+    /// Why this node held back signing, for example because its slashing DB might have been outdated. Set only if the hold ended after the
+    /// duty's slot, when the validator client had already stopped waiting. Used to explain the miss.
     pub(crate) withheld_too_long: Option<Reason>,
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
     pub(crate) is_decided_while_unhealthy: bool,
@@ -48,15 +48,15 @@ pub(crate) struct DutyState {
 /// When each step of a duty first finished.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Times {
-    /// When the local beacon node returned a value.
+    /// When the local beacon node returned the duty's unsigned data, such as attestation data or a block.
     pub(crate) fetched: Option<Time>,
-    /// When the cluster decided.
+    /// When the cluster reached consensus on what to sign for the duty.
     pub(crate) decided: Option<Time>,
     /// When this node asked the slashing ledger for permission to sign the decided value.
     pub(crate) permit_requested: Option<Time>,
     /// When the slashing ledger recorded the decided value on disk, which allows the node to sign it.
     pub(crate) permitted: Option<Time>,
-    /// When the first signature was combined.
+    /// When partial signatures were first combined into a full signature, for any of the duty's validators.
     pub(crate) complete: Option<Time>,
 }
 
@@ -78,7 +78,8 @@ pub(crate) enum Phase {
     Agreeing,
     /// The cluster decided on a hash in `round`, but the value has not arrived. Nothing can be signed until it does.
     DecidedWithoutValue { round: Round, leader: PeerIndex },
-    /// The cluster has decided on a value. The permit status says which parts of it this node may sign.
+    /// The cluster has reached consensus on what to sign. The field says whether this node has the slashing DB's permission to sign, and
+    /// for which validators.
     Decided(PermitStatus),
 }
 
@@ -94,7 +95,8 @@ pub(crate) enum PlannedStep {
     /// The envelope is normally sent as soon as this node's validator client has signed the block. This step is the fallback if the client
     /// has not signed shortly after the decision. Peers' validator clients may need the envelope before they sign.
     SendEnvelope,
-    /// Requests a copy of the decided block, which has not appeared on the chain.
+    /// Asks the peers for the full version of the blinded block that the cluster signed, so that this node can publish it. Does nothing if
+    /// the block has appeared on chain.
     RequestBlock,
 }
 
@@ -107,7 +109,8 @@ impl DutyState {
         matches!(self.phase, Phase::Agreeing)
     }
 
-    /// Returns the permit status of the decided value, or `None` until there is one.
+    /// Returns the status of the slashing DB's permission to sign the data that the cluster agreed on. Returns `None` until consensus has
+    /// decided and this node has that data.
     pub(crate) fn permit(&self) -> Option<&PermitStatus> {
         match &self.phase {
             Phase::Decided(permit) => Some(permit),
@@ -115,7 +118,8 @@ impl DutyState {
         }
     }
 
-    /// Returns why the validator client was denied the decided value, if it was.
+    /// Returns why this node did not give its validator client the agreed data to sign: the data is invalid for the duty, or signing was
+    /// paused. Returns `None` if neither applies.
     pub(crate) fn turned_away(&self) -> Option<Reason> {
         match self.permit() {
             Some(PermitStatus::Withheld(reason) | PermitStatus::Refused(reason)) => Some(*reason),
@@ -132,7 +136,12 @@ impl DutyState {
         self.agreement.as_deref()?.decision()
     }
 
-    /// Whether the duty waits for a timer or for the ledger, or holds a request of the validator client.
+    /// Whether the duty engine must keep scanning this duty for timers and pending requests. True if any of these holds:
+    ///
+    /// - Consensus is still running, or the agreed data has not arrived.
+    /// - The request for the slashing DB's permission to sign has been put off, and must be retried.
+    /// - A validator client's request is unanswered.
+    /// - A timer is set for a later action, such as requesting data again.
     pub(crate) fn is_waiting(&self) -> bool {
         let is_unpermitted =
             matches!(self.permit(), Some(PermitStatus::Unavailable { .. } | PermitStatus::Withheld(_)));
@@ -166,7 +175,8 @@ impl DutyState {
         self.expect(assignment)
     }
 
-    /// Marks the assignment as done. Returns false if it was already done or was not expected.
+    /// Records that the validator (and subcommittee, if any) in `assignment` has done this duty. Returns false if that was already
+    /// recorded, or if `expect` has not registered `assignment`.
     pub(crate) fn mark_done(&mut self, assignment: &Assignment) -> bool {
         let Some(is_done) = self.expected.get_mut(assignment) else { return false };
         let was_done = std::mem::replace(is_done, true);
@@ -186,7 +196,8 @@ impl DutyState {
         }
     }
 
-    /// Returns the peers whose partial signature for the assignment arrived after the deadline.
+    /// Returns the peers whose partial signature for the validator (and subcommittee, if any) in `assignment` arrived after the duty had
+    /// expired.
     pub(crate) fn late_peers(&self, assignment: Assignment) -> impl Iterator<Item = PeerIndex> {
         self.late.range((assignment, PeerIndex(0))..=(assignment, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }

@@ -18,7 +18,8 @@ pub(crate) struct SyncHeads {
     /// The deadline until which this node waits for peers that have not yet said which head they would sign. Set on the validator client's
     /// first request.
     pub(crate) wait_until: Option<Time>,
-    /// The head that this node's validator client has been given.
+    /// The head block root that this node gave its validator client to sign in the slot's sync committee messages. `None` until one is
+    /// chosen.
     pub(crate) chosen: Option<Root>,
     /// Whether this node has announced the peers' head to its validator client, as a head event. It does so when the peers have the slot's
     /// block and the local beacon node does not.
@@ -35,21 +36,25 @@ pub(crate) struct Choice<'a> {
     pub(crate) pending: usize,
     pub(crate) threshold: usize,
     pub(crate) faults: usize,
-    /// Whether a local beacon node has verified the block. `None` if none has announced it.
+    /// Given a block root, returns `Some(true)` if a local beacon node has fully verified the block, and `Some(false)` if it was imported
+    /// only optimistically. Returns `None` if no local beacon node has announced the block.
     pub(crate) is_verified: &'a dyn Fn(Root) -> Option<bool>,
     /// Whether waiting any longer would make the sync committee messages too late.
     pub(crate) is_last_moment: bool,
 }
 
 impl SyncHeads {
-    /// Returns the head for the sync committee messages to sign, or `None` if it is better to wait.
+    /// Returns the head block root to sign in the sync committee messages, or `None` if it is better to wait.
     ///
-    /// The nodes must sign the same head. A node that has the slot's block signs it at once and cannot change its choice. So the other
-    /// nodes must move to the newest head. Whether this node may move to a peer's head depends on the local beacon nodes:
+    /// Partial signatures combine only if the nodes sign the same head. A node that has this slot's block signs it at once and cannot
+    /// change its choice. So when heads differ, it is the nodes with an older head that have to switch.
     ///
-    /// - If one has verified the block, it may.
-    /// - If they have the block only as optimistic, it may not.
-    /// - If none has announced the block, it may once f + 1 nodes report it as their verified head.
+    /// Whether this node may switch to a peer's head depends on what the local beacon nodes know about that head:
+    ///
+    /// - If one has fully verified it, the node may switch.
+    /// - If they have imported it only optimistically, the node may not.
+    /// - If none has announced it, the node may switch once f + 1 nodes report it as their verified head. The cluster tolerates f faulty
+    ///   nodes.
     pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
         let own = choice.own.root;
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {
@@ -82,8 +87,10 @@ impl SyncHeads {
         self.claims.values().filter(|claim| claim.root == root).count()
     }
 
-    /// Returns the block's slot, as reported by the nodes that announced the block. Takes the (f + 1)-th highest report, so that Byzantine
-    /// peers cannot pass off an old block as new. With fewer reports, takes the lowest.
+    /// Returns the slot of the block `root`, according to the cluster nodes that named it as their head.
+    ///
+    /// Up to f nodes (`choice.faults`) may claim too high a slot, to pass off an old block as new. So this ignores the f highest claims and
+    /// takes the next one. With f or fewer claims, it takes the lowest.
     fn slot_of(&self, root: Root, choice: &Choice<'_>) -> Slot {
         let claims = self.claims.values().filter(|claim| claim.root == root);
         let mut slots: Vec<Slot> = claims.filter_map(|claim| claim.slot).collect();

@@ -12,22 +12,24 @@ use crate::window::Window;
 pub(crate) enum Timer {
     /// The protocol's round timer, which ends the current consensus round.
     Round,
-    /// Fires when the round has taken so long that this node requests to skip it.
+    /// Fires when the current consensus round has taken so long that this node asks its peers to move on to the next round, without waiting
+    /// for the `Round` timer.
     SkipTimeout,
-    /// Fires to check whether the decided value can be inferred from the peers' partial signatures, in case this node has not received
-    /// enough COMMITs.
+    /// Fires to check whether the peers' partial signatures show which block or other data consensus decided on. This lets the node catch
+    /// up if it missed the QBFT COMMIT messages that carry the decision.
     Follow,
-    /// Fires when validation of a leader's block stops waiting for the local block to compare it with.
+    /// Fires when this node stops waiting for its own beacon node to build a block. It then validates the block proposed by the consensus
+    /// leader without comparing the two.
     OwnBlock,
-    /// Fires when enough time has passed for consensus values to be validated under the relaxed rules, which tolerate honest differences
-    /// between beacon nodes.
+    /// Fires when consensus has stayed undecided for so long after the duty was due that validation may be relaxed. This node may then
+    /// accept a proposal that differs from its own beacon node's view, such as an attestation to an unknown head.
     WeakerRules,
     /// Fires when a request that was sent to several beacon nodes should stop waiting for a slow one, and proceed with the responses so
     /// far.
     FanOut,
-    /// Fires to retry a beacon node request for a value or for a block's status.
+    /// Fires to ask the beacon node again for the duty's data, or whether it has verified a block that a peer's proposal depends on.
     Retry,
-    /// Fires to request a missing value from the next peer.
+    /// Fires to ask the next peer for a block or other data that this node knows only by the hash in a consensus message.
     ValueRequest,
     /// Fires to run the action that the duty has scheduled for later (its `PlannedStep`), such as polling for payload attestation data
     /// again or requesting a copy of the decided block.

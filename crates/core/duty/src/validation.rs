@@ -21,7 +21,7 @@ pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 /// The result of validating a consensus value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Validity {
-    /// The value is valid. The ledger may still refuse it.
+    /// The data proposed in consensus is valid. The slashing DB may still refuse permission to sign it.
     Accept,
     /// This node does not have enough information to validate the value yet.
     Wait(Reason),
@@ -29,11 +29,10 @@ pub(crate) enum Validity {
     Refuse(Reason),
 }
 
-/// Checks a decided value, which this node may never have checked before.
+/// Checks the data that consensus has decided on, which this node may not have validated during consensus.
 ///
-/// Only what follows from the duty and the cluster's files is checked. If the local beacon node disagrees about the chain, this node
-/// follows the quorum, because enough honest nodes have checked and prepared the value. The ledger still decides whether signing the
-/// value is safe, given the earlier signatures.
+/// The data is checked only against the duty and the cluster's configuration, not against the local beacon node's view of the chain. Enough
+/// honest nodes have already validated it and voted for it. The slashing DB still decides whether it is safe to sign.
 pub(crate) fn decision(
     content: &Content,
     duty: Duty,
@@ -84,13 +83,15 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) own: Option<&'a AttestationData>,
     /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The root of the target checkpoint on the proposed head's branch. Set only if the local beacon node is following a different branch.
+    /// The root of the target checkpoint on the fork of the head block that the proposed attestation votes for. `None` if it is unknown, or
+    /// if that fork joins the local beacon node's canonical chain after the epoch's first slot, so that both have the same target.
     pub(crate) checkpoint_of_head: Option<Root>,
-    /// Whether the proposed target is acceptable even if it differs from the local one. True only if the target block is, or was, the
-    /// verified head of the local beacon nodes.
+    /// Whether to accept the consensus leader's attestation data even though its target checkpoint differs from the local beacon node's.
+    /// Can be true only if the leader's target block is, or was, the verified head of the local beacon nodes.
     pub(crate) is_target_tolerated: bool,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then leave out
-    /// validators that are on duty, and any head is accepted unless the local beacon node knows it to be unverified.
+    /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
+    /// The leader may then leave out validators that are due to attest, and propose a head that the local beacon node does not know. An
+    /// optimistically imported head is still not accepted.
     pub(crate) is_late: bool,
 }
 
@@ -117,9 +118,11 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
     }
 }
 
-/// Validates the proposed head, which may differ from the local one. The block has to exist: otherwise the attestation is lost, and a
-/// validator attests only once an epoch. A block that the local beacon node knows to be unverified is not accepted in any round, or else
-/// one execution client could decide for the whole cluster.
+/// Validates the proposed head vote, which may differ from the local beacon node's head. The block has to exist: otherwise the attestation
+/// is lost, and a validator attests only once an epoch.
+///
+/// A block that the local beacon node has imported only optimistically is not accepted in any round. Otherwise the whole cluster would rely
+/// on one node's execution client to judge the block valid.
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_own = data.beacon_block_root == own.beacon_block_root && data.target == own.target;
     if is_own || data.beacon_block_root == data.target.root {
@@ -142,9 +145,10 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
 
 /// Validates `data.index`, which from Gloas on states whether the head block's payload was present.
 ///
-/// If the head is from the attestation's own slot, its payload cannot be present yet, and the network rejects that claim. For an older
-/// head, honest nodes may disagree. So if this node has the same head, the index must match its own only until `view.is_late` is set, when
-/// consensus has gone undecided for at least f + 1 rounds and f + 1 seconds.
+/// If the head is from the attestation's own slot, its payload cannot be present yet, and the network rejects that claim.
+///
+/// If this node has the same head, the index must also match `own.index`. Honest nodes may disagree about an older head's payload, so this
+/// rule is dropped once consensus has stalled (`view.is_late`).
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {
@@ -206,9 +210,11 @@ pub(crate) struct PayloadVoteView<'a> {
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
     /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then leave out
-    /// committee members. It may also differ from the local view of the payload, since the payload may have reached other nodes but not
-    /// this one.
+    /// Whether consensus on the payload attestations has taken long enough to relax validation: at least f + 1 rounds, where f is the
+    /// number of faulty nodes tolerated.
+    ///
+    /// The leader's proposal is then accepted even if it has no attestation for some of the cluster's validators on the payload timeliness
+    /// committee. It may also disagree with the local beacon node about the payload, which may have reached other nodes but not this one.
     pub(crate) is_late: bool,
 }
 

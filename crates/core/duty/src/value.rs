@@ -22,7 +22,7 @@ use crate::priority::CommonPriorities;
 pub struct Value {
     /// The hash by which consensus messages refer to this value.
     pub hash: Hash,
-    /// The decoded value.
+    /// The data that the nodes are to agree on, such as attestation data or a block, decoded from `bytes`.
     pub content: Content,
     /// The encoded value, which is sent to peers unchanged. The engine never reads it.
     pub bytes: Arc<[u8]>,
@@ -47,12 +47,13 @@ pub enum Content {
     SyncContribution(ContributionSet),
     /// The payload attestation data for each validator of the cluster in the payload timeliness committee.
     PayloadAttestation(PayloadAttestationSet),
-    /// The result of priority negotiation: the priorities that the peers have in common.
+    /// The versions, protocols and block types that the peers support in common, ranked by preference.
     Priorities(Arc<CommonPriorities>),
 }
 
 impl Content {
-    /// The attestation data, which is the same for all validators of a valid value.
+    /// Returns the attestation data, or `None` if this is not `Content::Attester`. Takes the first validator's data, because validation
+    /// requires all validators to have the same.
     pub(crate) fn attestation_data(&self) -> Option<&AttestationData> {
         match self {
             Content::Attester(set) => set.values().next().map(|datum| &datum.data),
@@ -60,7 +61,7 @@ impl Content {
         }
     }
 
-    /// Returns the number of validators that this value covers.
+    /// Returns the number of validators for which this holds data to sign.
     pub fn validators(&self) -> usize {
         match self {
             Content::Attester(set) => set.len(),
@@ -82,7 +83,8 @@ impl Content {
         }
     }
 
-    /// Returns the number of signatures that each node creates for this value.
+    /// Returns how many partial signatures each node creates if consensus decides on this data: one per validator, or one per validator and
+    /// subcommittee for sync committee contributions.
     pub(crate) fn signatures(&self) -> usize {
         match self {
             Content::SyncContribution(set) => set.values().map(Vec::len).sum(),
@@ -90,7 +92,7 @@ impl Content {
         }
     }
 
-    /// Whether `signed` is one of the messages that `validator` has to sign if consensus decides on this content.
+    /// Whether `signed` matches the attestation, block or other duty data that `self` holds for `validator` to sign.
     pub(crate) fn requires(&self, validator: &GroupKey, signed: &Signed) -> bool {
         match (self, signed) {
             (Content::Attester(set), Signed::Attestation { data, .. }) => {
@@ -122,7 +124,8 @@ pub type ContributionSet = Arc<BTreeMap<GroupKey, Vec<SyncCommitteeContribution>
 /// Payload attestation data by validator. Cheap to clone.
 pub type PayloadAttestationSet = Arc<BTreeMap<GroupKey, PayloadAttestationData>>;
 
-/// Attestation data by validator. Cheap to clone, because a value is passed along with every message that refers to it.
+/// The attestation data that the cluster runs consensus on, by validator. Cheap to clone, because it is passed along with every consensus
+/// message that refers to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterSet(Arc<BTreeMap<GroupKey, AttesterDatum>>);
 
@@ -155,14 +158,15 @@ pub struct AttesterDatum {
     pub duty: AttesterDuty,
 }
 
-/// A verified consensus message, with the values that came with it.
+/// A verified QBFT message, with any duty data (such as attestation data or a block) that was attached to it.
 #[derive(Clone, Debug)]
 pub struct ConsensusMessage {
     /// The duty, which identifies the consensus instance.
     pub duty: crate::Duty,
-    /// The message itself.
+    /// The QBFT message, which refers to the proposed duty data only by hash.
     pub message: qbft::Message,
-    /// The attached values for the hashes in the message or its justification. In Charon's encoding, all of them are attached.
+    /// The full duty data, such as blocks, for the hashes that appear in `message` or its justification. A message in Charon's wire format
+    /// carries the data for every hash. One in Phalanx's own format may leave some out.
     pub values: Vec<Value>,
 }
 

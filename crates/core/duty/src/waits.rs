@@ -8,13 +8,14 @@ use crate::doppelganger::is_sign_of_life;
 pub use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may. Beacon nodes may count such
-/// messages as validator activity, and a doppelganger check waits for epochs without activity. So the messages are held back in two cases:
+/// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may.
+///
+/// A doppelganger check waits for epochs without validator activity. Beacon nodes may count aggregates, sync committee duties and payload
+/// attestations as activity, so signing them could keep a check from ever ending. They are held back in two cases:
 ///
 /// - This node is running a doppelganger check.
-/// - The *brake* has halted attestations and blocks after a slashing. A peer restored from a backup can normally end its doppelganger check
-///   on seeing the other nodes attest. Under the brake they do not, so it needs epochs without activity instead. These messages would
-///   prevent that.
+/// - Signing is halted because a validator was slashed (`brake`). A peer restored from a backup may be running a check. It would normally
+///   finish on seeing the other nodes attest, but now has to wait for epochs without activity.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

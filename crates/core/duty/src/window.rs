@@ -5,7 +5,8 @@ use qbft::Time;
 
 use crate::{Duty, DutyKind};
 
-/// How many epochs ahead selection proofs, exits, proposer preferences and authorizations for builders are accepted.
+/// How many epochs beyond the current one a duty may lie, if it is of a kind that is signed in advance. These are selection proofs, exits,
+/// and Gloas's proposer preferences and builder request authorisations.
 const EPOCHS_AHEAD: u64 = 2;
 
 /// Computes slot times, and the due times and deadlines of duties, for one chain.
@@ -88,8 +89,10 @@ impl Window {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// Returns when the duty's outcome is reported. This is normally its deadline, when its state is dropped. The deadline for selection
-    /// proofs is two epochs later, but they are useful only in their own slot. So they are reported at the end of that slot.
+    /// Returns when the duty engine emits the duty's final tally, and reports the validators that have missed it. This is normally when the
+    /// duty expires and its state is dropped.
+    ///
+    /// Selection proofs are kept for two epochs, but are useful only in their own slot. So they are reported at the end of that slot.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {
         match duty.kind {
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
@@ -102,11 +105,11 @@ impl Window {
     /// Returns the deadline for responding to a validator client's request for selection proofs. At the deadline, the client gets whichever
     /// proofs are available.
     ///
-    /// Clients normally give up after a slot, so the deadline is three quarters of a slot from `now`.
+    /// The deadline is the earlier of these times, but at least 1/12 of a slot after `now`:
     ///
-    /// It is earlier if `needed_for`, the first aggregation duty that needs one of the proofs, is due soon. Clients stop waiting when
-    /// aggregation is due, and some clients skip the aggregation if they have no response by then. So the deadline moves to a twelfth of a
-    /// slot before the due time, but stays at least that long after `now`.
+    /// - 3/4 of a slot after `now`, because clients normally give up after a slot.
+    /// - 1/12 of a slot before `needed_for` is due. That is the first aggregation duty that needs one of the proofs. Clients stop waiting
+    ///   when it is due, and some then skip the aggregation.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };

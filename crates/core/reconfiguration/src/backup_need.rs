@@ -9,7 +9,7 @@ pub enum BackupNeed {
     NewShares,
     /// The last backup contains a previous cluster lock.
     NewLock,
-    /// The last backup was made by an older release. It lacks the recovery key that decrypts later key shares stored at peers, so it
-    /// becomes useless once the cluster changes.
+    /// The last backup was made by an older release, and becomes useless once the key shares change. Peers store an encrypted copy of a
+    /// node's new key shares, but this backup lacks the key to decrypt that copy.
     NoRecoveryKey,
 }

@@ -11,22 +11,25 @@ use eth::Root;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// The domain separator for `BuilderReport::data_hash`, the hash of the data with which a node authenticates to its builders.
+/// The domain separator for `BuilderReport::data_hash`. That hash covers each builder's `data`: the bytes, possibly secret, that a proposer
+/// signs to authenticate its requests to the builder.
 const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 
-/// A node's builder configuration, as reported to its peers so that they can catch up or detect a mismatch.
+/// A node's block builder configuration, as reported to its peers. They use it to adopt a newer version of the cluster's builder list that
+/// they have missed, or to detect a mismatch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuilderReport {
     /// The reporting node's copy of the cluster's builder list.
     list: BuilderList,
-    /// A hash of the authentication data for all builders of this node. It covers the cluster's builders and the locally configured ones.
-    /// Builder URLs can contain passwords, so peers compare only this hash.
+    /// A hash of the data that this node's proposers sign to authenticate to each builder. It covers both the cluster's shared builder list
+    /// and the builders in this node's own settings. The data can be secret, so peers compare only this hash.
     #[serde(rename = "signed")]
     data_hash: Root,
 }
 
 impl BuilderReport {
-    /// Creates a node's report from the cluster's `list` and from the builders in the node's `own` settings.
+    /// Creates the summary of this node's block builder configuration that it sends to its peers. `list` holds the builders that the
+    /// cluster has agreed on, and `own` those configured only on this node.
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
@@ -59,9 +62,10 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// Returns the peers whose builders differ from this node's builders. `own` is this node's report.
+    /// Returns the peers whose builder configuration differs from `own`, this node's report.
     ///
-    /// Two things are compared: the cluster's list of builders, and the data that a node signs in its requests to the builders.
+    /// A peer differs if its copy of the cluster's builder list has different builders, or if its proposers would authenticate to the
+    /// builders with different data (see `BuilderReport::data_hash`).
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,

@@ -35,20 +35,21 @@ pub enum Content {
         /// The validators to exit.
         validators: Vec<Exiting>,
     },
-    /// Exits that are signed but not published. The signatures are encrypted for the author. The author combines them, and keeps the
-    /// complete exits as files.
+    /// Signs voluntary exits without publishing them. The partial signatures are encrypted for the operator who suggested this change. That
+    /// operator combines them, and keeps the signed exits as files.
     ExitFiles {
         /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
         /// The validators to sign exits for.
         validators: Vec<Exiting>,
-        /// The author's public key, to which each operator encrypts its partial exit signatures.
+        /// The encryption public key of the operator who suggested this change. Each operator encrypts its partial exit signatures to this
+        /// key.
         recipient: String,
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// Like a fee change, this change is applied once enough operators have sent a `Body::Signatures` message. Validators sign nothing for
-    /// it, so those messages hold no partial signatures.
+    /// Changes that need no key ceremony take effect once enough nodes have sent their partial signatures in a `Body::Signatures` message.
+    /// This change has nothing for validators to sign, so the nodes send that message with no signatures in it.
     Builders(BuilderList),
     /// Adds validators.
     Validators(Vec<NewValidators>),
@@ -61,9 +62,9 @@ pub enum Content {
         /// The joining operator.
         joining: Newcomer,
     },
-    /// Adds operators.
+    /// Adds these operators to the cluster, after the existing ones. A key ceremony gives all operators new key shares.
     AddOperators(Vec<Newcomer>),
-    /// Removes operators.
+    /// Removes operators from the cluster. A key ceremony gives the remaining operators new key shares.
     RemoveOperators {
         /// The departing operators' positions in the lock.
         leaving: Vec<u8>,
@@ -145,7 +146,7 @@ impl Newcomer {
 /// Who has to approve a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Needed {
-    /// The operators whose approval counts.
+    /// The operators who may approve the suggested cluster change. The change goes ahead once `count` of them have approved it.
     pub operators: BTreeSet<PeerIndex>,
     /// How many of `operators` must approve.
     pub count: usize,
@@ -201,16 +202,17 @@ impl Content {
         if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
 
-    /// For a change that creates exit files, returns the public key to which the operators encrypt their partial exit signatures. Returns
-    /// `None` for any other change.
+    /// For `Content::ExitFiles`, in which the operators sign voluntary exits for one of them to keep unpublished, returns that operator's
+    /// encryption key. The partial exit signatures are encrypted to it. Returns `None` for any other change.
     pub fn recipient(&self) -> Option<&str> {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
 
-    /// Whether `count` is a valid length for an operator's list of partial signatures. Normally the list has one entry per validator.
+    /// Whether `count` is a valid length for the list of partial signatures that one operator sends for this change. Normally the list has
+    /// one entry per validator.
     ///
-    /// For exit files, the signatures are encrypted, which adds a header and authentication tags. The ciphertext is then cut into
-    /// signature-sized entries. So the list may be longer in that case.
+    /// For `Content::ExitFiles`, the signatures are encrypted, and the list holds the ciphertext in signature-sized chunks. Encryption adds
+    /// overhead, so that list may be longer.
     pub(crate) fn allows_signature_count(&self, count: usize) -> bool {
         const HEADER_ENTRIES: usize = 32;
         const VALIDATORS_PER_EXTRA_ENTRY: usize = 64;
@@ -221,7 +223,8 @@ impl Content {
         (validators..=validators + overhead).contains(&count)
     }
 
-    /// Returns the exits that the nodes sign for this change. These can be exits to publish, or exits to keep as files.
+    /// Returns the voluntary exits that `self` asks the nodes to sign, each with its validator's public key. The list is empty unless
+    /// `self` is `Exit` (sign and publish) or `ExitFiles` (sign and save for later).
     pub fn exits_to_sign(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         let (Content::Exit { epoch, validators } | Content::ExitFiles { epoch, validators, .. }) = self
         else {
@@ -234,7 +237,8 @@ impl Content {
         validators.iter().filter_map(exit).collect()
     }
 
-    /// Returns the joining operators, with their positions in the ceremony.
+    /// Returns the operators that this change adds to the cluster, each with its peer index in the key ceremony. A replacement takes the
+    /// departing operator's index. Additional operators get the indices after those in `lock`.
     pub fn newcomers(&self, lock: &Lock) -> Vec<(PeerIndex, &Newcomer)> {
         match self {
             Content::ReplaceOperator { leaving, joining } => vec![(PeerIndex(*leaving), joining)],
@@ -368,8 +372,8 @@ impl Content {
         matches!(self, Content::Exit { .. })
     }
 
-    /// Checks the change's ceremony, if the change needs one. Returns the new cluster definition, and the operators whose shares take part.
-    /// Returns `None` for a change without a ceremony.
+    /// Checks that a key ceremony can apply this change to the cluster. Returns the resulting cluster definition, and the operators who
+    /// must contribute their key shares. Returns `None` if the change needs no key ceremony.
     fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Rejection> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self {
@@ -389,7 +393,8 @@ impl Content {
     }
 }
 
-/// Checks the validators that a change names. Their count must be within the limits. Each must appear only once, and must be in the lock.
+/// Checks the validators of a suggested exit or fee change, given as positions in the cluster lock. There must be 1 to `VALIDATORS`
+/// positions, all distinct and all in range.
 fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Rejection> {
     if positions.is_empty() || positions.len() > VALIDATORS {
         return Err(impossible(format!("a suggestion must cover 1 to {VALIDATORS} validators")));
@@ -408,7 +413,8 @@ fn check_encryption_key(key: &str) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Checks a list of builders that was suggested at `created`, in Unix seconds.
+/// Checks that a builder list suggested by an operator is well formed, and that its timestamp is neither missing nor in the future.
+/// `created` is when the operator made the suggestion, in Unix seconds.
 fn check_builders(list: &BuilderList, created: u64) -> Result<(), Rejection> {
     let is_undated = list.timestamp == 0;
     // The list with the latest timestamp wins, so a timestamp in the future would block later lists.

@@ -1,4 +1,5 @@
-//! One suggestion, the operators' signed messages about it, and the state derived from them.
+//! Tracks one cluster change that an operator has suggested: the operators' signed messages about it, such as approvals, and the state
+//! derived from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,44 +9,45 @@ use qbft::PeerIndex;
 use crate::content::{Content, Needed};
 use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 
-/// The state of a suggestion at this node.
+/// The progress of a cluster change that an operator has suggested, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// The suggested cluster change is waiting for the operators' approvals.
     Open,
-    /// Enough operators have approved, and the nodes are applying the change.
+    /// Enough operators have approved the suggested cluster change, and the nodes are applying it.
     Agreed,
-    /// The change has been applied. If it produced a new lock, the nodes may not have switched to that lock yet.
+    /// The suggested cluster change has been applied. If it produced a new cluster lock, the nodes may not have switched to that lock yet.
     Done,
     /// The author has withdrawn the suggestion.
     Withdrawn,
-    /// Too many operators have declined.
+    /// So many operators have declined the suggested cluster change that it can no longer get enough approvals.
     Declined,
     /// Too many nodes failed to apply the change.
     Failed,
-    /// The suggestion has expired.
+    /// The suggested cluster change was not completed before its expiry time.
     Expired,
     /// Another change took effect first, so this one no longer can.
     Overtaken,
 }
 
-/// A suggestion, with all the operators' signed messages about it.
+/// A cluster change that an operator has suggested, such as a new fee recipient, with all the operators' signed messages about it.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// The suggestion's ID.
+    /// The hash that identifies this suggested cluster change in the operators' messages.
     pub id: Id,
-    /// The operator that made the suggestion.
+    /// The operator who suggested this cluster change.
     pub author: PeerIndex,
     /// The suggested change, with its creation and expiry times.
     pub suggestion: Suggestion,
-    /// The operators that have to approve the suggestion.
+    /// Which operators may approve this cluster change, and how many of them must.
     pub needed: Needed,
     pub(crate) messages: BTreeMap<(Kind, PeerIndex), SignedMessage>,
-    /// How many matching operator reports are needed to prove that the change produced a new lock.
+    /// For a change that replaces the cluster lock: how many operators must send matching `Body::Changed` messages to prove that the new
+    /// lock exists.
     pub(crate) reports_needed: usize,
     /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
     pub(crate) has_consent: bool,
-    /// Whether this node has applied the change.
+    /// Whether this node has finished applying the suggested cluster change.
     pub(crate) is_finished: bool,
     /// Whether this node has found that the change was superseded and can no longer take effect. For example, newer fee settings or a newer
     /// builder list may already be in effect.
@@ -77,12 +79,14 @@ impl Entry {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
 
-    /// Returns the operators that have approved. Leaves out those that later declined or failed.
+    /// Returns the operators that have approved this cluster change. Leaves out those that later declined it, or whose node failed to apply
+    /// it.
     pub fn approved(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Approval) - &self.against()
     }
 
-    /// Returns the required operators that have not yet approved, declined or reported a failure.
+    /// Returns the operators whose approval of this cluster change counts, but who have not yet approved it, declined it or reported a
+    /// failure to apply it.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
         let responded = &self.approved() | &self.against();
         &self.needed.operators - &responded
@@ -99,7 +103,8 @@ impl Entry {
         self.is_overtaken
     }
 
-    /// Returns the partial signatures that operators have released, without verifying them.
+    /// Returns the partial signatures that each operator has sent for this change's validator registrations or voluntary exits. They are
+    /// not verified.
     pub fn signatures(&self) -> impl Iterator<Item = (PeerIndex, &[SignatureBytes])> {
         self.of_kind(Kind::Signatures).filter_map(|(operator, body)| match body {
             Body::Signatures { signatures, .. } => Some((operator, signatures.as_slice())),
@@ -107,15 +112,15 @@ impl Entry {
         })
     }
 
-    /// Returns the last epoch in which the key shares that this change replaces may sign.
+    /// Returns the last epoch in which the old key shares may sign, if this cluster change replaces them.
     ///
-    /// Returns `None` until enough operators to include an honest one have reported that they have the new cluster lock, all naming the
-    /// same epoch.
+    /// Returns `None` until enough operators have reported that they have the new cluster lock, all naming the same epoch. It takes more
+    /// reports than the number of faulty operators tolerated, so at least one is honest.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.confirmed_change().flatten()
     }
 
-    /// Returns the suggestion's state at `now`, in Unix seconds.
+    /// Returns the state of this suggested cluster change at `now`, given in Unix seconds.
     pub fn state(&self, now: u64) -> State {
         // A change is blocked if it cannot get enough approvals without the `dropouts`.
         let is_blocked_by = |dropouts: BTreeSet<PeerIndex>| {
@@ -156,7 +161,8 @@ impl Entry {
         self.messages.contains_key(&(kind, operator))
     }
 
-    /// Whether enough operators have approved the suggestion. An approval counts even if the operator declined later.
+    /// Whether this suggested cluster change has ever had enough approvals. This looks at the past, so an approval still counts if its
+    /// operator declined later.
     pub(crate) fn has_reached_enough_approvals(&self) -> bool {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }

@@ -1,5 +1,5 @@
-//! Syncs suggestion pools between nodes. A node sends each peer a *query* that lists the signed messages it has. The peer responds with the
-//! messages that are missing from the list.
+//! Syncs suggested cluster changes, and the operators' signed messages about them, between nodes. A node sends each peer a *query* that
+//! lists the messages it has. The peer responds with the messages that are missing from the list.
 //!
 //! The exchange needs no retries or acknowledgements. A node that was offline for days catches up with its next queries.
 
@@ -15,15 +15,16 @@ use crate::limits::{MESSAGE_BYTES, PER_AUTHOR, RESPONSE_MESSAGES};
 use crate::message::{Id, Kind, SignedMessage};
 use crate::pool::SuggestionPool;
 
-/// A request to a peer for missing signed messages, which lists the ones that the sender already has. A message is identified by its
-/// suggestion, kind and operator.
+/// Asks a peer for any signed messages about suggested cluster changes, such as approvals, that the sender is missing. The query lists the
+/// messages that the sender already has, each identified by its change, kind and signer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query {
     lock: Root,
-    /// The messages that the querying node already has: for each suggestion and message kind, the operators that signed one.
+    /// The messages that the querying node already has. Maps the ID of a suggested cluster change, and then a message kind, to the indices
+    /// of the operators who signed those messages.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the querying node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so a peer
-    /// sends them only if this flag is set.
+    /// Whether the sender of this query understands suggested changes of the kind [`Content::ExitFiles`], which sign voluntary exits
+    /// without publishing them. Releases up to 0.3.0 discard these, so a peer sends them only if this flag is set.
     #[serde(default)]
     knows_exit_files: bool,
     /// Whether the querying node understands suggested changes to the cluster's builder list. Releases up to 0.4.0 do not.
@@ -35,7 +36,8 @@ pub struct Query {
 }
 
 impl Query {
-    /// Creates a query for the messages that this node is missing. The query tells the peer which messages `pool` already has.
+    /// Creates a query that asks a peer for new messages about suggested cluster changes, such as approvals. The query lists the messages
+    /// that this node already has in `pool`, so that the peer can leave them out.
     pub fn of(pool: &SuggestionPool) -> Query {
         let list_messages = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();
@@ -97,11 +99,11 @@ impl Query {
         response
     }
 
-    /// Returns the suggested cluster changes (*suggestions*) to put in the response, most important first. Leaves out any that the querying
-    /// node would reject.
+    /// Returns the suggested cluster changes to put in the response, most important first. Leaves out any that the querying node would
+    /// reject.
     ///
-    /// Suggestions that the querying node already knows come before new ones. Within each group, those with more approvals come first. So
-    /// if the response is too large, a faulty author's unapproved suggestions are the first to be cut.
+    /// Changes that the querying node already knows come before new ones. Within each group, those with more approvals come first. A
+    /// response has a size limit, and this order keeps a faulty operator's unapproved changes from crowding out the others.
     fn entries_by_priority<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Entry> {
         let is_new_to_requester = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();
@@ -113,7 +115,7 @@ impl Query {
         entries
     }
 
-    /// Whether the querying node's release understands this kind of suggestion.
+    /// Whether the node that sent this query runs a release that supports the kind of cluster change suggested in `entry`.
     fn understands(&self, entry: &Entry) -> bool {
         match entry.content() {
             Content::ExitFiles { .. } => self.knows_exit_files,
@@ -122,7 +124,8 @@ impl Query {
         }
     }
 
-    /// Returns the authors from which the querying node accepts no more suggestions. The limit is `PER_AUTHOR` suggestions per author.
+    /// Returns the indices of the operators from which the sender of this query accepts no more suggested cluster changes. The sender
+    /// already holds the maximum of `PER_AUTHOR` from each of them.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
         for signers_by_kind in self.has.values() {
@@ -135,7 +138,8 @@ impl Query {
         suggestions_by_author.into_keys().collect()
     }
 
-    /// Whether the querying node already has this operator's message of this kind about the suggestion `id`.
+    /// Whether the sender of this query already has `operator`'s message of this `kind`, such as an approval, about the suggested cluster
+    /// change `id`.
     fn has_message(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)

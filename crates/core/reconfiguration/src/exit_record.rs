@@ -19,7 +19,7 @@ pub enum Holder {
     Operator(NodePublicKey),
     /// The partial exit signatures are in files that `phalanx exit sign` has written. This node does not know who has those files.
     File,
-    /// The cluster's other nodes. This node has sent them its partial signatures of exits.
+    /// The cluster's other nodes hold partial signatures of the exits, which this node has sent them.
     Cluster,
 }
 
@@ -28,8 +28,8 @@ pub enum Holder {
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One stored entry of an [`ExitRecord`]: a recipient of voluntary exit signatures, such as an operator or a file, and the validators that
-/// those signatures are for.
+/// One stored entry of an [`ExitRecord`], which tracks who may be able to exit a validator. `holder` says where voluntary exit signatures
+/// went: to an operator, to the peers, or into exported files. `validators` lists the validators that those signatures are for.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -53,8 +53,8 @@ impl From<ExitRecord> for Vec<Holding> {
 }
 
 impl ExitRecord {
-    /// Creates a record with one entry, saying that the signatures of `exits` were given to `holder`: an operator, a file or the other
-    /// nodes.
+    /// Creates a record that `holder` (an operator, a file or the cluster's other nodes) was given signatures of the voluntary exits in
+    /// `exits`. The record keeps track of who may be able to exit those validators. It is empty if `exits` is.
     pub fn of(holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) -> ExitRecord {
         if exits.is_empty() {
             return ExitRecord::default();
@@ -81,7 +81,8 @@ impl ExitRecord {
         holdings.map(|(holder, _)| *holder).collect()
     }
 
-    /// Returns the validators whose voluntary exit signatures were given to `holder`.
+    /// Returns the validators whose voluntary exit signatures went to `holder`, which stands for one operator, this node's peers, or
+    /// exported files.
     pub fn validators_of(&self, holder: Holder) -> BTreeSet<GroupKey> {
         self.0.get(&holder).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
@@ -117,13 +118,12 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who may hold exit signatures as a result of the suggested change in `entry`, for listing in the `ExitRecord`.
+    /// Returns who may hold signatures of voluntary exits as a result of the suggested cluster change in `entry`, or `None` if there is
+    /// nobody to record.
     ///
-    /// - For exits that are to be published, returns `Holder::Cluster` once this node has sent its partial signatures to its peers.
-    /// - For exits that are kept as files, returns the operator who suggested them, once this node has sent its partial signatures. If that
-    ///   operator is a peer, it is also returned once enough others have signed for it to complete the exits.
-    ///
-    /// Returns `None` in all other cases.
+    /// - If the change publishes the exits, this is the whole cluster, once this node has sent its partial signatures.
+    /// - If the change saves the exits as files, this is the operator who suggested it, once this node has sent its partial signatures. If
+    ///   a peer suggested it, that peer is also returned as soon as it can complete the exits without this node.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);
@@ -164,7 +164,8 @@ impl Holder {
         }
     }
 
-    /// Returns a sentence for the operator that states which exit signatures this holder has, and warns of the risk.
+    /// Returns a warning for the operator: where the exit signatures of `validator_count` validators are held, and how they could be used
+    /// to exit those validators.
     fn sentence(self, lock: &Lock, validator_count: usize) -> String {
         let validators = count(validator_count, "validator");
         match self {

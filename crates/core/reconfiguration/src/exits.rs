@@ -6,15 +6,15 @@
 use cluster::GroupKey;
 use eth::Epoch;
 
-/// Records that the operator has cancelled ("dropped") a validator's exit. The second field is the epoch in the exit message. If that field
-/// is `None`, all exits of the validator are cancelled.
+/// Records that the operator has cancelled ("dropped") a validator's exit. The second field selects the exit by its `VoluntaryExit::epoch`.
+/// `None` cancels all exits of the validator.
 ///
-/// This note survives changes of the key shares, and is part of backups.
+/// This record is kept when the key shares are replaced, and is included in backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Returns the two [`Dropped`] records that could mark a validator's exit as cancelled. The first cancels only the exit for `epoch`. The
-/// second cancels all exits of the validator.
+/// Returns the two [`Dropped`] records to look up to learn whether the operator has cancelled validator `key`'s voluntary exit for `epoch`.
+/// One record cancels just that exit, and the other cancels all exits of the validator.
 ///
 /// The exit is cancelled if either record is stored. If the operator later signs or approves the exit, the caller deletes both.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {

@@ -9,21 +9,23 @@ use eth::ValidatorRegistration;
 
 use crate::content::Content;
 
-/// The current registrations, builder list and exits, as far as this node knows them. Used to detect suggested changes that have been
-/// superseded. Anything unknown is left empty, and never causes a suggestion to count as superseded.
+/// The current validator registrations, builder list and exiting validators, as far as this node knows them.
+///
+/// Used to detect that a cluster change suggested by an operator is obsolete, for example because a newer fee recipient is already
+/// registered. Anything unknown is left empty, and never makes a change count as obsolete.
 #[derive(Clone, Debug, Default)]
 pub struct InEffect {
     /// Each validator's latest registration.
     pub registrations: BTreeMap<GroupKey, ValidatorRegistration>,
-    /// The cluster's list of builders.
+    /// The block builders that the operators have most recently agreed to use. This list supersedes any older suggested one.
     pub builders: BuilderList,
     /// The validators that are exiting, or have left the chain.
     pub leaving: BTreeSet<GroupKey>,
 }
 
 impl InEffect {
-    /// Whether the settings in effect supersede the suggested cluster change in `content`. For example, a newer builder list supersedes an
-    /// older one.
+    /// Whether the cluster change that `content` suggests is obsolete. That is the case if newer registrations or a newer builder list are
+    /// already in effect, or if all the validators that it would exit are exiting or have exited.
     pub(crate) fn overtakes(&self, content: &Content, lock: &Lock) -> bool {
         match content {
             Content::Fees { .. } => self.overtakes_registrations(&content.registrations(lock)),
@@ -39,13 +41,12 @@ impl InEffect {
         }
     }
 
-    /// Whether the registrations of a suggested fee change have been superseded by the current ones, so that the suggestion should be
-    /// closed. True in either of these cases:
+    /// Whether an operator's request to change fee recipients or gas limits is obsolete. `suggested` holds the validator registrations that
+    /// it would create. True in either of these cases:
     ///
     /// - Every validator already has a newer registration.
-    /// - At least one validator's current registration is at least as new, and has a different fee recipient or gas limit. The suggested
-    ///   registration would not replace it. If the suggestion stayed open, it could be reported as completed while that validator's fees go
-    ///   elsewhere.
+    /// - Some validator's current registration has a different fee recipient or gas limit, and is at least as new, so it would not be
+    ///   replaced. The change could otherwise be shown as done while that validator's fees go elsewhere.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

@@ -1,15 +1,13 @@
-//! Decides what a running node does about its cluster locks and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
+//! Decides what a running node does about its cluster lock and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
 //!
-//! - It expires replaced key shares, and switches to the next lock.
-//! - It checks whether restored key shares are still valid.
-//! - It updates the *share bundles*: encrypted copies of key shares, stored by the peers.
+//! - After a cluster change, it expires the replaced key shares and switches to the new cluster lock.
+//! - After a restore from backup, it checks whether the restored key shares are still valid.
+//! - It updates the encrypted copies of its key shares that its peers store.
 //! - It deletes old key shares.
-//! - It stores the state of the *brake*, which halts signing after a slashing.
+//! - It persists whether signing is halted because a validator was slashed.
 //!
-//! Each step takes `Facts`: the state of the data directory, the peers' reports and the current time. It returns the actions for the node
-//! to execute, and *findings*: the status to show the operator.
-//!
-//! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
+//! The node and the simulator both call [`Lifecycle::step`] with the state of the data directory, the peers' reports and the current time.
+//! Each call returns actions to execute, and a status to show the operator. A [`Lifecycle`] holds no state that has to survive a crash.
 
 mod assessment;
 mod copies;
@@ -31,8 +29,8 @@ use crate::node_state::Phase;
 use crate::replacement::SharesTag;
 use crate::switch::{self, MAX_POSTPONEMENTS};
 
-/// The delay before the node warns its operator that peers have different key shares, in milliseconds. The peers must keep reporting those
-/// shares for the whole delay.
+/// How long peers must keep reporting a set of key shares other than the one in this node's cluster lock, in milliseconds, before the node
+/// warns its operator that its shares were replaced. The delay allows for nodes that switch to new shares at slightly different moments.
 const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
 
 /// The state machine that decides when a running node switches to a new cluster lock, and when it expires, backs up or deletes key shares.
@@ -43,19 +41,21 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The key shares' expiry epoch, as proven by the operators' signed reports that the shares were replaced. Remembered so that the same
-    /// epoch is not sent to the slashing ledger twice.
+    /// The last epoch in which this node's key shares may sign, according to the operators' signed reports of a resharing. Remembered after
+    /// it is sent to the slashing DB, to avoid sending it again.
     sent_proven_expiry: Option<Epoch>,
-    /// The key shares' expiry epoch, as learned from a newer cluster lock that was recovered from a backup or a peer. Remembered so that
-    /// the same epoch is not sent to the slashing ledger twice.
+    /// The expiry epoch from a recovery that was last sent to the slashing DB, kept to avoid sending it twice.
+    ///
+    /// A node that missed a resharing recovers the newer cluster lock from a backup or a peer. It then also learns this epoch, the last in
+    /// which its old key shares may sign.
     sent_recovered_expiry: Option<Epoch>,
-    /// The epoch in which the node first saw a pending cluster lock that adds validators. The node waits only a limited time from this
-    /// epoch for the key ceremony to end.
+    /// The epoch in which the node first saw a new cluster lock that adds validators. Before it schedules a restart to load that lock, the
+    /// node waits for its peers to finish the key ceremony. The timeout for that wait counts from this epoch.
     next_lock_found_in: Option<Epoch>,
     /// When this node will restart to load a new cluster lock that adds validators, if that restart is scheduled.
     turn: Option<Turn>,
-    /// When this node will restart to leave or re-enter its sandbox, if that restart is scheduled. A ceremony or a recovery needs the key
-    /// shares, which the node cannot read inside the sandbox.
+    /// The scheduled restart that turns this node's process sandbox off or back on, if any. The sandbox blocks access to the key shares, so
+    /// it must be off while the node runs a key ceremony or recovers newer shares.
     restart: Option<Turn>,
     /// For each peer with a different cluster lock, the slot in which the difference began. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
@@ -64,11 +64,10 @@ pub struct Lifecycle {
     brake_sent_to_engine: StoredBrake,
     /// Whether the engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks.
     is_engine_stopped: bool,
-    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`].
+    /// The set of peers last sent to the duty engine with [`Action::PassDoubtedPeers`], kept to detect changes.
     ///
-    /// A node restored from a backup runs a doppelganger check, because its key shares may have been replaced since the backup. Peers'
-    /// attestations normally end that check, by showing that the cluster still uses those shares. The attestations of these peers do not
-    /// count. Each has either stored an expiry for its shares, which suggests that newer shares exist, or has not reported its lock.
+    /// These peers might be attesting with newer key shares. So after a restore from backup, their attestations are no evidence that this
+    /// node's restored shares are still current.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -80,7 +79,8 @@ struct Turn {
     postponements: usize,
     /// How many times this node's scheduled restart has been moved to avoid a block proposal.
     left_to_blocks: usize,
-    /// Whether the node has already asked its peers if they can sign while it restarts. Reset whenever `slot` changes.
+    /// Whether this node has already asked its peers if they are able to sign, to check that its restart will not halt the cluster. Reset
+    /// whenever the restart moves to another slot.
     has_requested: bool,
 }
 
@@ -133,12 +133,11 @@ impl Lifecycle {
         self.spec.epoch_of(self.spec.slot_at_ns(facts.now.0))
     }
 
-    /// Makes the ledger refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both sign
-    /// in one epoch.
+    /// Tells the slashing DB to refuse blocks and attestations once new key shares have taken over from this node's. Otherwise old and new
+    /// shares could both sign in one epoch.
     ///
-    /// The node can learn that epoch in two ways. The operators' signed reports may prove that the shares were replaced. Or the node may
-    /// have recovered the next cluster lock from a backup or a peer, together with the old shares' last epoch. The ledger is updated only
-    /// when either gives a new value.
+    /// The old shares' last valid epoch has two possible sources: the operators' signed reports of a resharing, or a newer cluster lock
+    /// recovered from a backup or a peer. The slashing DB is updated only when a source gives a new value.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.proofs.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -184,10 +183,11 @@ impl Lifecycle {
         }
     }
 
-    /// Classifies the lock that a peer runs, relative to this node's lock.
+    /// Compares the cluster lock that a peer reports with this node's. The result says whether the locks match and, if not, whether the key
+    /// shares differ too.
     fn classify_peer_lock(&self, operator: &Operator, facts: &Facts<'_>) -> PeerLock {
         if let Some(peer_shares) = differing_shares(operator, facts.disk) {
-            // `facts.ends` lists this node's earlier locks. A match with the key shares of one of those locks is enough. No proof of a
+            // `facts.proofs` lists this node's earlier locks. A match with the key shares of one of those locks is enough. No proof of a
             // replacement is needed.
             if facts.proofs.are_old_shares(peer_shares) {
                 return PeerLock::OldShares;
@@ -239,11 +239,11 @@ impl Lifecycle {
         }
     }
 
-    /// Stops the engine from signing while more than f peers announce key shares from a cluster lock that this node has never had. The
-    /// cluster may have replaced this node's shares.
+    /// Stops the signing of blocks and attestations while more than f peers use a set of key shares that this node has never had. At most f
+    /// peers are faulty, so the cluster may have replaced this node's shares.
     ///
-    /// The engine normally resumes as soon as that is no longer the case. But the node may meanwhile have received proof that its shares
-    /// expire, and expired shares must never sign. The engine then stays stopped until the ledger has stored that expiry.
+    /// Signing normally resumes as soon as f or fewer peers do so. But if the node has meanwhile received proof that its shares expire, it
+    /// first waits until the slashing DB enforces that expiry. Otherwise it could sign with expired shares.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.proofs.last_epoch().is_some();
@@ -257,14 +257,13 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore from backup, tells the engine which peers to *doubt*. Peers that attest with the shares of this node's lock normally
-    /// show that the restored shares are still in use. The engine ignores the attestations of doubted peers.
+    /// Tells the duty engine which peers to *doubt* after a restore from backup. Peers' attestations normally show that the restored key
+    /// shares are still in use, but those of doubted peers are ignored.
     ///
-    /// A peer is doubted if its key shares have an expiry epoch, because it might already attest with newer shares. A peer that has not
-    /// reported its lock is doubted too.
+    /// A peer is doubted if it may have moved to newer shares: it reports that a resharing has given its shares an expiry epoch, or it has
+    /// not reported its cluster lock.
     ///
-    /// No peer is doubted if this node's own ledger has an expiry epoch for the restored shares. The ledger then stops them from signing in
-    /// time.
+    /// No peer is doubted if this node's slashing DB already enforces an expiry epoch for the restored shares.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -307,8 +306,9 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Checks whether more than f peers announce a different set of key shares than the set in this node's cluster lock. Peers identify the
-    /// set by its hash. Sets `are_shares_replaced` once that has lasted for `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Detects that the cluster has replaced this node's key shares. The sign is that more peers than could be faulty announce a set of key
+    /// shares that this node has never had. Once that has lasted for `REPLACEMENT_REPORT_DELAY_MS`, sets `are_shares_replaced` to warn the
+    /// operator.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // `Contradicted` and `Replaced` both mean that more than f peers announce different key shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -322,8 +322,10 @@ impl Lifecycle {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACEMENT_REPORT_DELAY_MS);
     }
 
-    /// Restarts the node with the next lock. This restart is called the *switch*. The node restarts only once the next lock is verified and
-    /// the switch is due.
+    /// Restarts the node with `next`, the new cluster lock from a cluster change, once that lock is verified and the time has come.
+    ///
+    /// A lock with new key shares is due when the old shares' last epoch ends. For a lock that only adds validators, the nodes normally
+    /// take turns to restart.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
@@ -347,9 +349,11 @@ impl Lifecycle {
 
     /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// A *pending exit* is one that this node has signed, but that still lacks enough partial signatures. The node signs these exits again
-    /// with the new shares. If the new lock lowers the threshold, they are dropped at the switch instead. Re-signing would let fewer
-    /// operators complete an exit than were needed when it was signed.
+    /// This node may have signed voluntary exits that still await other operators' partial signatures. To keep them pending, it signs them
+    /// again with the new shares.
+    ///
+    /// If the new cluster lock has a lower threshold, these exits are dropped at the switch. Signing them again would let fewer operators
+    /// complete an exit than this operator agreed to.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -366,15 +370,16 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the last duties of `last_epoch` are over. If not, sets `step.wake` to the time when those duties end.
+    /// Returns whether the validator duties in the final slot of `last_epoch` are over. If not, schedules the next call of
+    /// `Lifecycle::step` for when they are, by setting `step.wake`.
     fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
         poll_deadline(duties_done_ns, facts, step)
     }
 
-    /// Schedules the switch to a lock that only adds validators. Each node has to restart for the switch, so the nodes take turns. Returns
-    /// whether this node's turn has come.
+    /// Schedules this node's restart with `next`, a new cluster lock that adds validators and keeps the existing key shares. Each node
+    /// restarts in a different epoch, so that the others keep signing. Returns whether this node may restart now.
     fn schedule_added_validators(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) -> bool {
         let epoch = self.epoch(facts);
         let next_own_slot = self.spec.first_slot(switch::own_turn(self.me, facts.operators.len(), epoch));
@@ -431,17 +436,16 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns true if the node may restart now. The node first waits until the duties of `turn.slot`, the slot scheduled for the restart,
-    /// are done. Until then, this method stores the time of the next check in `step.wake`.
+    /// Returns true if this node may now do its planned restart. Nodes take turns to restart, so that the cluster keeps signing, and
+    /// `turn.slot` is this node's turn. Until that slot's duties are done, returns false and sets `step.wake` to the time of the next
+    /// check.
     ///
-    /// The restart moves to another slot in two cases:
+    /// Two things can postpone the turn, each a limited number of times:
     ///
-    /// - If the cluster cannot sign without this node, it moves to `later_slot`, the node's next turn in the restart rotation. This happens
-    ///   at most `MAX_POSTPONEMENTS` times.
-    /// - If it would collide with a block proposal, it moves to `next_try`, the next slot in which this node may restart. This happens at
-    ///   most `MAX_TURNS_LEFT_TO_BLOCKS` times.
-    ///
-    /// Once a limit is reached, that case no longer delays the restart.
+    /// - The cluster cannot sign without this node. The turn moves to `later_slot`, this node's slot in the next round of restarts (at most
+    ///   `MAX_POSTPONEMENTS` times).
+    /// - The restart would collide with a block proposal. The turn moves to `next_try`, the next slot in which this node may restart (at
+    ///   most `MAX_TURNS_LEFT_TO_BLOCKS` times).
     fn poll_turn(
         &self,
         turn: &mut Turn,
@@ -507,7 +511,8 @@ impl Lifecycle {
     }
 }
 
-/// Determines the state of the key shares, and adds it to the step's findings.
+/// Determines whether this node's key shares are valid, about to expire or already replaced, and stores the result in
+/// `step.findings.shares`.
 fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
     step.findings.shares = SharesState::assess(&SharesFacts {
         phase: facts.disk.node_state.phase,
@@ -519,11 +524,11 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the hash that identifies the peer's set of key shares, if that set differs from the one in this node's cluster lock.
+/// Returns the hash of the peer's set of key shares, if that set differs from the one in this node's cluster lock.
 ///
-/// After `phalanx edit` has made new shares, a peer may run a second node with them, and announce their hash as `peer.second_shares`. That
-/// hash is returned only if this node missed the change. If this node took part, it has already stored when its shares expire, and the
-/// second node is expected.
+/// After a resharing with `phalanx edit`, the peer's operator may keep the old node running and start a second one with the new shares. If
+/// this node took part in that resharing, it expects the second node and ignores it. If this node missed the resharing, the second node's
+/// hash (`peer.second_shares`) is returned.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

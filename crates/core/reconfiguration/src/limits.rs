@@ -1,9 +1,9 @@
-//! Size and time limits for suggestions and the messages about them (docs/protocol/changes.md).
+//! Size and time limits for the cluster changes that operators suggest, and for the messages about them (docs/protocol/changes.md).
 
-/// How many seconds a suggestion waits for approvals by default. Its author can choose another lifetime.
+/// The default time until a suggested cluster change expires, in seconds. The operator who suggests it can choose another lifetime.
 pub const USUAL_LIFETIME_S: u64 = 7 * 86_400;
 
-/// The longest time that a suggestion may wait for approvals, in seconds.
+/// The maximum time from when an operator suggests a cluster change until it expires, in seconds.
 pub const LIFETIME_S: u64 = 30 * 86_400;
 
 /// How far in the future a suggested change may be dated, in seconds. This allows for its author's clock being ahead.
@@ -12,20 +12,20 @@ pub const CLOCK_TOLERANCE_S: u64 = 60;
 /// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The maximum number of suggested changes that a node keeps per author. A completed, declined or otherwise closed one counts until it
-/// expires, because someone could replay it if the node dropped it earlier.
+/// The maximum number of suggested changes that a node keeps per author. A completed, declined or otherwise closed one counts until a
+/// day after it expires. The node cannot drop it before it expires, because someone could then replay it.
 pub const PER_AUTHOR: usize = 32;
 
-/// The maximum number of validators in one suggested fee change or exit.
+/// The maximum number of validators in one operator's request to exit validators, or to change their fee recipient or gas limit.
 pub const VALIDATORS: usize = 10_000;
 
-/// The maximum number of (fee recipient, gas limit) pairs in one suggestion.
+/// The maximum number of (fee recipient, gas limit) pairs that one cluster change may set.
 pub const GROUPS: usize = 1_000;
 
 /// The maximum number of validators that one suggested cluster change may add.
 pub const NEW_VALIDATORS: usize = 1_000;
 
-/// The maximum number of operators that one suggestion may add.
+/// The maximum number of operators that one cluster change may add.
 pub const NEWCOMERS: usize = 16;
 
 /// The maximum number of network addresses for a joining operator.
@@ -40,7 +40,8 @@ pub const RECIPIENT_CHARACTERS: usize = 2_048;
 /// The maximum size of one signed message, in bytes. The signatures of [`VALIDATORS`] validators take about half of this.
 pub const MESSAGE_BYTES: usize = 4 << 20;
 
-/// The maximum number of signed messages in one response to a peer.
+/// The maximum number of signed messages about cluster changes, such as approvals, in one response to a peer that asks for those it is
+/// missing.
 pub const RESPONSE_MESSAGES: usize = 64;
 
 /// The maximum size of one response to a peer, in bytes.

@@ -14,7 +14,8 @@ use crate::content::Content;
 /// The domain separator for message signatures.
 const DOMAIN: &[u8] = b"phalanx change statement 1";
 
-/// Identifies a suggestion: the hash of its lock, author, creation and expiry times, and content.
+/// Identifies a cluster change that an operator has suggested. The hash covers the change, its author, its creation and expiry times, and
+/// the cluster lock that it applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Id(pub Root);
 
@@ -39,13 +40,13 @@ impl fmt::Display for Id {
 pub struct Suggestion {
     /// When the suggestion was made, in Unix seconds.
     pub created: u64,
-    /// When the suggestion expires, in Unix seconds. No node acts on an expired suggestion.
+    /// When this suggested cluster change expires, in Unix seconds. No node acts on it from then on.
     pub expires: u64,
     /// The suggested change.
     pub content: Content,
 }
 
-/// The body of an operator's signed message: a suggestion, or a response to or report about one.
+/// The body of an operator's signed message. It suggests a cluster change, approves or declines one, or reports on applying one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Body {
@@ -53,22 +54,25 @@ pub enum Body {
     Suggestion(Suggestion),
     /// The operator approves the suggested cluster change with this ID.
     Approval(Id),
-    /// The operator declines permanently, which also cancels an earlier approval. A decline by the author withdraws the suggestion.
+    /// The operator permanently declines the suggested cluster change with this ID, and cancels any earlier approval. If this operator
+    /// suggested the change, it is withdrawn.
     Decline(Id),
-    /// The operator's node failed to apply the change.
+    /// The operator's node failed to apply the cluster change with this ID.
     Failure(Id),
-    /// The operator's partial signatures for a suggested fee change or exit. The operator's node sends them only once it has seen enough
-    /// approvals.
+    /// The operator's partial signatures over the validator registrations or voluntary exits that a cluster change calls for. The
+    /// operator's node sends them only once the change has the required number of approvals.
     Signatures {
-        /// The ID of the suggested change whose registrations or exits are signed.
+        /// The ID of the suggested fee change or exit. The partial signatures in this message are for its validator registrations or
+        /// voluntary exits.
         id: Id,
-        /// This operator's partial signatures, one for each validator. [`Content::validator_positions`] gives the order of the validators.
+        /// This operator's partial signature over each validator's registration or voluntary exit. [`Content::validator_positions`] gives
+        /// the order of the validators.
         signatures: Vec<SignatureBytes>,
     },
     /// The operator reports that the key ceremony for a suggested change has succeeded: their node has the resulting cluster lock, signed
     /// by all operators.
     Changed {
-        /// The suggestion that produced the new lock.
+        /// The ID of the cluster change that produced the new cluster lock.
         id: Id,
         /// The last epoch in which the key shares of the replaced lock may sign, before the new lock's shares take over. `None` if the new
         /// lock keeps the same shares.
@@ -76,10 +80,10 @@ pub enum Body {
     },
 }
 
-/// The kinds of [`Body`]. An operator signs at most one message of each kind about a suggestion.
+/// The variants of [`Body`], without their data. An operator signs at most one message of each kind about a given cluster change.
 ///
 /// The order of the variants matters. After a restart, the stored messages are sorted by kind and loaded into a `SuggestionPool`. The pool
-/// needs a suggestion before its approvals, and the approvals before the signatures.
+/// needs `Suggestion` before `Approval`, and `Approval` before `Signatures`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "they are described at `Body`")]
@@ -115,7 +119,7 @@ impl SignedMessage {
         SignedMessage { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
     }
 
-    /// Returns the ID of the suggestion that the message is about.
+    /// Returns the ID of the suggested cluster change that this message proposes or responds to.
     pub fn id(&self) -> Id {
         match &self.body {
             Body::Suggestion(_) => Id(Root(self.digest())),

@@ -1,47 +1,51 @@
-//! Derives the node's state from the marker files in the data directory. Also defines which precautions the node takes at startup in each
-//! state.
+//! Works out the node's state from marker files, whose presence in the data directory records events such as a restore from backup or an
+//! unfinished key ceremony. Also defines which checks, such as the doppelganger check, the node must pass at startup in each state.
 
 use eth::{Epoch, Root, Slot, Spec};
 use qbft::Time;
 
-/// The marker files in a node's data directory. A crash or an operator can leave any combination of them.
+/// The files in a node's data directory that record events across restarts, such as a restore from backup or an unfinished cluster change.
+/// A crash or an operator can leave any combination of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Markers {
     /// `left-cluster`: the operator has left a cluster, and this is the hash of that cluster's lock.
     pub left: Option<Root>,
-    /// The content of `first-epoch.json`, which marks new key shares as unused. Holds the hash of their lock, and the last epoch of the old
-    /// shares. The new shares may sign from the epoch after that.
+    /// The content of `first-epoch.json`, which exists from a resharing until the node starts using the new key shares. Holds the hash of
+    /// the new cluster lock, and the last epoch in which the old shares may sign. The new shares may sign from the following epoch.
     ///
-    /// `None` if the file does not exist: either there was no resharing, or the node has since started with the new shares.
+    /// `None` if the file does not exist.
     pub unused: Option<(Root, Epoch)>,
     /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
-    /// Whether the marker `after-charon` exists: a Charon node has run in this directory.
+    /// Whether the marker file `after-charon` exists. It means that Charon, Obol's distributed validator client, has run in this directory,
+    /// so the slashing DB may lack what Charon signed.
     pub is_after_charon: bool,
     /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
     pub are_keys_watched: bool,
-    /// Whether a ceremony to change the cluster has begun. This is shown by a file in the next lock's directory, which holds the ID of the
-    /// suggested change.
+    /// Whether a key ceremony to change the cluster has begun. If so, the change's ID is stored in the directory that will receive the new
+    /// cluster lock.
     pub has_begun_change: bool,
-    /// Whether the ceremony has written the next lock. The directory for that lock already exists from the start of the ceremony.
+    /// Whether a key ceremony has written a new cluster lock to replace the current one. An existing output directory is not enough,
+    /// because it is created when the ceremony starts.
     pub has_next_lock: bool,
-    /// Whether the pending cluster lock has the marker file `recovered`. That lock then did not come from a ceremony on this machine, but
-    /// from a backup or an encrypted copy stored by a peer.
+    /// Whether the marker file `recovered` exists for the pending cluster lock, which is due to replace the current one. It means that the
+    /// pending lock and its key shares did not come from a key ceremony on this machine. They were recovered from a backup, or from an
+    /// encrypted copy that a peer stored for this node.
     pub is_recovered: bool,
     /// Whether the node has begun to replace its cluster lock with the pending one, as shown by the marker file `switching`.
     pub is_switching: bool,
 }
 
-/// The node's state, as derived from the marker files in its data directory.
+/// What a node remembers across restarts: where its slashing DB came from, whether a doppelganger check is under way, and how far a cluster
+/// change has progressed. Derived from the files in its data directory that `Markers` describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// The origin of the slashing ledger: this node's own, created after Charon ran here, or restored from a backup. In the last two cases,
-    /// the ledger may lack past signatures.
+    /// Whether the slashing DB may lack past signatures, and why: it was restored from a backup, or this node took over from a Charon node.
     pub history: History,
-    /// The reason for the doppelganger check that is under way, or `None` if there is no such check. The reason is [`Wait::RestoredShares`]
-    /// after a restore, and [`Wait::OtherClient`] in all other cases.
+    /// Why a doppelganger check is under way, or `None` if none is. After a restore from backup this is [`Wait::RestoredShares`]: the key
+    /// shares may be outdated. Otherwise it is [`Wait::OtherClient`]: another validator client may still be signing.
     pub wait: Option<Wait>,
-    /// The progress of a cluster change on this node.
+    /// How far this node has got with a change that replaces the cluster lock, such as adding validators or replacing an operator.
     pub phase: Phase,
     left: Option<Root>,
     unused: Option<(Root, Epoch)>,
@@ -50,14 +54,17 @@ pub struct NodeState {
 /// Where the node's slashing ledger comes from, which determines whether it has the complete signing history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The ledger was not restored from a backup, and this node did not take over from a Charon node. So nothing suggests that signatures
-    /// are missing. At startup, the node still compares the ledger with what its peers have seen (the rollback check), unless the operator
-    /// has declared the ledger trustworthy.
+    /// The normal case: this node has kept the slashing DB itself, so nothing suggests that signatures are missing. At startup, the node
+    /// still compares the DB with what its peers have seen it sign (the rollback check), unless the operator has declared the DB
+    /// trustworthy.
     Own,
-    /// A Charon node ran in this directory earlier. Its signatures may be missing from the ledger.
+    /// This data directory was previously used by Charon, Obol's distributed validator client. What Charon signed may be missing from the
+    /// slashing DB.
     AfterCharon,
-    /// The ledger comes from a backup, so it lacks everything signed since that backup. If a later ceremony set an expiry epoch for the key
-    /// shares, the ledger lacks that too. This state takes precedence over [`History::AfterCharon`].
+    /// The slashing DB comes from a backup, so it lacks everything signed since. If the key shares were replaced after the backup, the DB
+    /// also lacks the epoch at which they expire.
+    ///
+    /// If the conditions for [`History::AfterCharon`] hold as well, the state is still `Restored`.
     Restored,
 }
 
@@ -73,16 +80,17 @@ pub enum Wait {
 /// The progress of a cluster change on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// No change is under way.
+    /// No change to the cluster lock is under way.
     Settled,
     /// The ceremony has started, and has no result yet.
     InCeremony,
-    /// The next lock is ready, and the node has yet to restart with it. The new key shares were made on this machine, and are unused.
+    /// A key ceremony on this machine has produced a new cluster lock, and the node has yet to restart with it. The new key shares have
+    /// signed nothing yet.
     NextLock,
-    /// A new cluster lock is ready, but it was recovered from a backup or from an encrypted copy stored by a peer. So another machine may
-    /// already have signed with its key shares.
+    /// A new cluster lock is ready, but its key shares came from a backup or from an encrypted copy that a peer stored. They were created
+    /// elsewhere, so another machine may already have signed with them.
     RecoveredLock,
-    /// The switch to the next lock has started, and has to be finished before the node runs.
+    /// The node has started to replace its cluster lock and related files with the new ones. It must finish before it can run.
     Switching,
 }
 
@@ -100,7 +108,8 @@ pub enum Watch {
     IfKeysWereSplit,
 }
 
-/// Key shares that no process has used yet.
+/// Describes the key shares from a resharing that the node has not started using. They have signed nothing, so the slashing DB cannot be
+/// missing any of their signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnusedShares {
     /// The first epoch in which the key shares may sign.
@@ -119,11 +128,14 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the slashing ledger can be trusted without a rollback check. Key shares that have signed nothing yet
-    /// need no such check. The result is `now`, or just before the shares' first slot if that slot has already begun.
+    /// Returns the time from which the slashing DB can be trusted without first asking the peers whether it is outdated. Skipping that
+    /// check is safe because these new key shares have signed nothing yet.
     ///
-    /// The check is skipped only so that the node can sign in that first slot. Once the slot has ended, this returns `None`, and the check
-    /// runs as usual.
+    /// The purpose is to sign in the first slot in which the shares are valid:
+    ///
+    /// - Before that slot, this returns `now`.
+    /// - During that slot, it returns a time just before the slot, so that the slot's duties are still allowed.
+    /// - After that slot, it returns `None`, and the check runs as usual.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -141,8 +153,8 @@ impl UnusedShares {
 }
 
 impl NodeState {
-    /// Derives the node state from the marker files in the data directory. If the files contradict each other, the safer reading wins. For
-    /// example, a ledger marked as both restored and taken over from Charon counts as restored.
+    /// Derives the node state from the files found in the data directory. If they contradict each other, the more cautious state wins. For
+    /// example, "restored from a backup" wins over "migrated from Charon", because a restored node may also have outdated key shares.
     pub fn of(markers: Markers) -> NodeState {
         let history = match markers {
             Markers { is_restored: true, .. } => History::Restored,
@@ -167,19 +179,20 @@ impl NodeState {
         NodeState { history, wait, phase, left: markers.left, unused: markers.unused }
     }
 
-    /// Whether the node still counts as restored from a backup. That state ends once both the rollback check and the doppelganger check
-    /// have passed.
+    /// Whether the node was restored from a backup and has yet to pass both checks that follow. One is the doppelganger check. The other
+    /// asks the peers whether the slashing DB is missing signatures.
     pub fn is_restored(self) -> bool {
         self.history == History::Restored
     }
 
-    /// Whether the node was restored, and is still checking that its key shares are valid.
+    /// Whether the node was restored from a backup, and is still waiting for evidence that the cluster has not replaced its key shares
+    /// since that backup.
     pub fn waits_after_restore(self) -> bool {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether the operator has left any cluster, according to the data directory. If not, the caller does not need to load the lock and
-    /// call [`has_left`](NodeState::has_left).
+    /// Whether the data directory records that the operator has left a cluster, which may not be the current one. If false,
+    /// [`has_left`](NodeState::has_left) is false too, so the caller need not load the cluster lock to get its hash.
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
@@ -189,8 +202,8 @@ impl NodeState {
         self.left == Some(lock_hash)
     }
 
-    /// If no process has used this lock's key shares yet, returns an [`UnusedShares`] with their first epoch. Returns `None` if that epoch
-    /// would overflow.
+    /// If the cluster lock `lock_hash` has new key shares that the node has not started using, returns the first epoch in which they may
+    /// sign, as an [`UnusedShares`]. Returns `None` otherwise, or if computing that epoch would overflow.
     pub fn unused_shares(self, lock_hash: Root) -> Option<UnusedShares> {
         let (unused_lock, last_old_epoch) = self.unused?;
         if unused_lock != lock_hash {
@@ -199,8 +212,8 @@ impl NodeState {
         UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether the rollback check may be skipped. False if the ledger was restored from a backup, or was created during a migration from
-    /// Charon. Such a ledger may be missing signatures.
+    /// Whether the node may be allowed to sign without first asking its peers if its slashing DB (ledger) is missing signatures. False if
+    /// the DB was restored from a backup or created during a migration from Charon, since it may then be incomplete.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }

@@ -20,12 +20,14 @@ use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 use crate::rejection::Rejection;
 use crate::replacement::{ReplacementProofs, reports_needed};
 
-/// The suggestions for one cluster lock, with the operators' signed messages about them. All times are Unix seconds.
+/// The cluster changes that operators have suggested under one cluster lock, with the operators' signed messages about them. All times are
+/// Unix seconds.
 ///
 /// A method that signs a message also adds it to the pool. The caller must store the message before any peer gets it.
 ///
-/// Messages must reach the pool in this order: the suggestion, then its approvals, then the signatures. [`Kind`] sorts in that order. So
-/// after a restart, the caller sorts the stored messages by kind, and passes them to a new pool.
+/// Messages must be added in this order: the suggested change, then the operators' approvals, then the validators' partial signatures that
+/// carry it out. [`Kind`] sorts in that order. So after a restart, the caller sorts the stored messages by kind, and passes them to a new
+/// pool.
 #[derive(Clone)]
 pub struct SuggestionPool {
     lock: Arc<Lock>,
@@ -35,7 +37,8 @@ pub struct SuggestionPool {
     entries: BTreeMap<Id, Entry>,
     /// The ID of the suggested cluster change for which this node has begun a key ceremony.
     ceremony: Option<Id>,
-    /// The changes that the cluster has abandoned. They count as failed, whatever operators report about them.
+    /// The IDs of the suggested cluster changes that the operators have abandoned. These count as failed, even if some operators report
+    /// them as completed.
     void: BTreeSet<Id>,
 }
 
@@ -93,10 +96,11 @@ impl SuggestionPool {
         entries
     }
 
-    /// Returns all `Changed` messages. In such a report, an operator confirms that a change has produced a new cluster lock.
+    /// Returns the messages in which operators report that a cluster change has produced a new cluster lock (`Kind::Changed`).
     ///
-    /// The reports are grouped by change, and the change with the most reports comes last. [`ReplacementProofs`] keeps only the last report
-    /// from each operator. So if an operator has reported several changes, the most widely reported one is kept.
+    /// They are grouped by change, with the most widely reported change last. They are meant for [`ReplacementProofs`], which collects
+    /// proof that a cluster lock was replaced and keeps only each operator's last report. So if an operator has reported several changes,
+    /// the most widely reported one is kept.
     pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -115,19 +119,21 @@ impl SuggestionPool {
         with_new_shares.flat_map(Entry::messages).filter(|message| message.kind() == Kind::Suggestion)
     }
 
-    /// Returns the suggestion with this ID, together with the signed messages about it.
+    /// Returns the suggested cluster change with this ID, together with the operators' signed messages about it, such as approvals.
     pub fn entry(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id)
     }
 
-    /// Whether this node has begun the suggestion's ceremony, and has neither given it up nor switched to its lock.
+    /// Whether this node has begun the key ceremony for the cluster change in `entry`. Stays true until the node gives up the ceremony, or
+    /// switches to the resulting cluster lock.
     pub fn is_in_ceremony_of(&self, entry: &Entry) -> bool {
         self.ceremony == Some(entry.id)
     }
 
-    /// Returns the latest suggestion that is equivalent to `content`, if this operator made or approved it and it has not failed.
+    /// Returns the latest suggested cluster change that is equivalent to `content`, if this operator suggested or approved it and it has
+    /// not failed.
     ///
-    /// An operator who reruns an interrupted command means that suggestion. A second one would conflict with it, or split the approvals.
+    /// This lets a rerun of an interrupted command resume the existing change. A duplicate would conflict with it, or split the approvals.
     pub fn repeated_by(&self, content: &Content, now: u64) -> Option<&Entry> {
         let is_repeated = |entry: &&Entry| {
             let is_backed = entry.author == self.me || entry.approved().contains(&self.me);
@@ -136,14 +142,14 @@ impl SuggestionPool {
         self.entries().into_iter().rfind(is_repeated)
     }
 
-    /// Whether suggesting the change in `entry` again would be redundant. True if the change has produced a new lock, or is still pending
-    /// and this operator has not declined it.
+    /// Whether suggesting the cluster change in `entry` again would be redundant. True if it has produced a new cluster lock, or if it is
+    /// pending and this operator has not declined it.
     ///
-    /// Once this node has sent its partial signatures for a pending change, the operator can no longer decline it to start over. So the
-    /// result is then false in the two cases that may need a new suggestion:
+    /// Once this node has sent its partial signatures, the operator can no longer decline a pending change to start over. From then on, the
+    /// result is false wherever a new attempt may be needed:
     ///
-    /// - An operator has declined or reported a failure.
-    /// - The change publishes voluntary exits. This operator may have deleted its pending exits since.
+    /// - An operator has declined the change or reported a failure.
+    /// - The change publishes voluntary exits. This operator may have deleted the pending exits from its node, and need to sign them again.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -194,13 +200,14 @@ impl SuggestionPool {
         Ok(true)
     }
 
-    /// Whether the message is for this lock, and is signed by the operator that it claims to be from.
+    /// Whether `message` names the same cluster lock as this pool, and is signed by the node of the operator that it claims to be from.
     pub fn is_authentic(&self, message: &SignedMessage) -> bool {
         let node = self.nodes.get(usize::from(message.operator));
         message.lock == self.lock.lock_hash && node.is_some_and(|node| message.is_signed_by(node))
     }
 
-    /// Signs a suggestion that expires after `lifetime_s` seconds. Signing it does not count as the author's approval.
+    /// Signs a message that suggests the cluster change `content` to the other operators, and adds it to the pool. The suggestion expires
+    /// after `lifetime_s` seconds. Making it does not count as this operator's approval.
     ///
     /// # Errors
     /// The change is impossible, or exceeds a limit.
@@ -229,11 +236,11 @@ impl SuggestionPool {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that `content` does not conflict with an earlier commitment of this operator, such as an approved suggestion. Ignores the
-    /// suggestion `except`.
+    /// Checks that the cluster change `content` does not conflict with an unfinished change that this node's operator has approved, or that
+    /// this node is carrying out. Ignores the change with the ID `except`.
     ///
     /// # Errors
-    /// [`Rejection::Conflict`].
+    /// [`Rejection::Conflict`], with the ID of the conflicting change.
     pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Rejection> {
         // An exit is always allowed, because it may be the only way out of a change that has gone wrong.
         if content.publishes_exits() {
@@ -250,11 +257,13 @@ impl SuggestionPool {
         Ok(())
     }
 
-    /// Whether the change in `entry` occupies this node, so that a conflicting `proposed` change has to wait. True in each of these cases:
+    /// Whether this node is still busy with the cluster change in `entry`, so that a conflicting `proposed` change has to wait. True in
+    /// each of these cases:
     ///
-    /// - This node is in the change's key ceremony.
-    /// - This operator has approved the pending change, and this node has not sent partial signatures for it yet.
-    /// - The change has produced a new lock, and this node has not switched to that lock yet.
+    /// - This node is in the key ceremony for `entry`.
+    /// - This operator has approved `entry`, which is still pending, and this node has yet to send its partial signatures on what the
+    ///   change needs signed, such as exits or registrations.
+    /// - `entry` has produced a new cluster lock, and this node has not switched to it yet.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -288,24 +297,29 @@ impl SuggestionPool {
         self.sign_and_add(Body::Approval(id), now)
     }
 
-    /// Records the operator's *consent*: the operator approved the suggestion on this machine, as shown by a consent file on disk. The
-    /// signed approval message alone does not prove that, because a restored node can get it back from a peer. The node uses its key shares
-    /// for a suggestion only with consent.
+    /// Records that the operator approved the suggested cluster change `id` on this machine, as shown by a consent file on disk. Only then
+    /// will the node use its key shares for that change.
+    ///
+    /// The operator's signed approval message is not enough, because a node restored from a backup can get that message back from a peer.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
 
-    /// Undoes [`SuggestionPool::note_consent`]. Call this after deleting the consent file of a closed suggestion.
+    /// Forgets that the operator approved the cluster change `id` on this machine, undoing [`SuggestionPool::note_consent`]. Call this once
+    /// the change is no longer pending, after deleting the file that records the approval.
     pub fn drop_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
 
-    /// Signs a message in which this node's operator declines the suggestion. If the author declines, the suggestion is withdrawn.
+    /// Signs a message in which this node's operator declines the suggested cluster change `id`. If this operator suggested the change,
+    /// declining withdraws it.
     ///
     /// # Errors
-    /// - [`Rejection::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
-    /// - [`Rejection::Closed`]: the suggestion has ended in another way.
-    /// - [`Rejection::Unknown`]: the suggestion is not in the pool.
+    ///
+    /// - [`Rejection::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the change as
+    ///   completed.
+    /// - [`Rejection::Closed`]: the change has ended in another way.
+    /// - [`Rejection::Unknown`]: no change has this ID.
     /// - [`Rejection::NotRequired`]: this operator has no say in the change.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
@@ -320,19 +334,22 @@ impl SuggestionPool {
         self.sign_and_add(Body::Decline(id), now)
     }
 
-    /// Signs a message reporting that this node failed to apply the change.
+    /// Signs a message reporting that this node failed to apply the suggested cluster change `id`.
     ///
     /// # Errors
-    /// The suggestion is unknown, or does not need this operator.
+    ///
+    /// No change has this ID, or this operator is not among those who may approve it.
     pub fn fail(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         self.sign_and_add(Body::Failure(id), now)
     }
 
-    /// Builds and signs the message that sends the peers this node's partial signatures for the suggested fee change or exit `id`.
+    /// Builds and signs the message that gives the peers this node's partial signatures for an agreed fee change or exit. `id` identifies
+    /// that change.
     ///
     /// # Errors
-    /// - [`Rejection::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
-    /// - [`Rejection::Misplaced`]: the number of signatures does not match the suggestion's validators.
+    /// - [`Rejection::Closed`]: the change is not in the state [`State::Agreed`], or this node's operator has not approved it on this
+    ///   machine.
+    /// - [`Rejection::Misplaced`]: the number of signatures does not match the validators that the change affects.
     pub fn release(
         &mut self,
         id: Id,
@@ -345,10 +362,12 @@ impl SuggestionPool {
         self.sign_and_add(Body::Signatures { id, signatures }, now)
     }
 
-    /// Marks the suggestion as finished, and signs a report that this node has the complete new lock.
+    /// Marks the cluster change `id` as finished, and signs a report that this node has the resulting cluster lock. If the change replaces
+    /// the key shares, `last_epoch` is the last epoch in which the old ones may sign.
     ///
     /// # Errors
-    /// The suggestion is unknown, or needs no ceremony.
+    ///
+    /// No change has this ID, or the change needs no key ceremony.
     pub fn report_change(
         &mut self,
         id: Id,
@@ -364,9 +383,11 @@ impl SuggestionPool {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
 
-    /// Returns the suggestions that are still under way, but can no longer take effect. Pass each to [`SuggestionPool::note_overtaken`].
+    /// Returns the pending cluster changes that have been superseded, for example by a newer fee change or a new cluster lock. Pass each to
+    /// [`SuggestionPool::note_overtaken`].
     ///
-    /// `in_effect` is called only if a suggestion is under way.
+    /// `in_effect` returns the current registrations, builder list and exiting validators to compare with. It is called only if a change is
+    /// pending.
     pub fn overtaken(&self, in_effect: impl FnOnce() -> InEffect, now: u64) -> Vec<Id> {
         let in_effect = LazyCell::new(in_effect);
         let has_new_lock = self.has_new_lock(now);
@@ -395,35 +416,35 @@ impl SuggestionPool {
         overtaken
     }
 
-    /// Closes a suggestion that can no longer take effect.
+    /// Closes the suggested cluster change `id` because it has been superseded, for example by a newer fee change or a new cluster lock.
     pub fn note_overtaken(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.is_overtaken = true);
     }
 
-    /// Whether one of the pool's changes has completed its key ceremony, and so has replaced the cluster lock that the pool belongs to.
-    /// `now` is the Unix time, in seconds, at which each change's state is evaluated.
+    /// Whether any of the suggested cluster changes has completed its key ceremony, so that a new cluster lock supersedes `self.lock`.
+    /// `now` is in Unix seconds.
     fn has_new_lock(&self, now: u64) -> bool {
         self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
     }
 
-    /// Records that this node has started the key ceremony for the suggested change `id`. The ID stays set until the ceremony fails or the
-    /// node uses the new lock.
+    /// Records that this node has started the key ceremony for the suggested cluster change `id`. The ID stays set until the ceremony fails
+    /// or the node uses the new cluster lock.
     ///
-    /// After a restart, call this before loading the stored messages. That change is then loaded however old it is.
+    /// After a restart, call this before adding the messages saved on disk. Otherwise the pool may reject that change as too old.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }
 
-    /// Copies from `proofs` the IDs of the suggested changes that the cluster has abandoned. Such a change is
-    /// [void](ReplacementProofs::mark_abandoned), and counts as failed.
+    /// Tells the pool which suggested cluster changes the operators have [abandoned](ReplacementProofs::mark_abandoned), so that they count
+    /// as failed. `proofs` is used only for its list of these changes.
     ///
-    /// Call this before loading the stored messages, because it affects only changes that are added later.
+    /// Changes that are already in the pool are not updated. So at startup, call this before loading the messages saved on disk.
     pub fn set_void(&mut self, proofs: &ReplacementProofs) {
         self.void = proofs.void_changes().clone();
     }
 
-    /// Removes the suggestions that expired long enough ago, and returns their IDs. A suggestion is kept if its ceremony is running, or if
-    /// it has led to new key shares.
+    /// Removes the suggested cluster changes that expired at least a day ago (`AFTER_EXPIRY_S`), and returns their IDs. A change is kept if
+    /// its key ceremony is running, or if it has produced new key shares.
     pub fn sweep(&mut self, now: u64) -> Vec<Id> {
         let is_over = |id: &Id, entry: &mut Entry| {
             let has_made_new_shares = entry.last_epoch().is_some();
@@ -438,7 +459,8 @@ impl SuggestionPool {
         entry.state(now) == State::Agreed && entry.has_consent && entry.approved().contains(&self.me)
     }
 
-    /// Signs a message for this node's operator, and adds it to the pool.
+    /// Signs a message about a suggested cluster change on behalf of this node's operator, and stores it as if it had been received.
+    /// Returns the signed message.
     fn sign_and_add(&mut self, body: Body, now: u64) -> Result<SignedMessage, Rejection> {
         let message = SignedMessage::sign(self.lock.lock_hash, self.me, body, &self.key);
         let _was_newly_added = self.take(message.clone(), now)?;
@@ -489,10 +511,11 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
 
-/// Checks that the operator may send this message about the suggestion.
+/// Checks that `operator` may send the message `body` about the suggested cluster change in `entry`.
 ///
-/// An honest node sends `Signatures` and `Changed` only when it carries out the change, so both are rejected until enough operators have
-/// approved. This also keeps a peer from making this node store large `Signatures` messages for unapproved suggestions.
+/// Partial signatures (`Signatures`) and reports of completion (`Changed`) are rejected until enough operators have approved the change,
+/// because an honest node never sends them earlier. This also keeps a peer from making this node store large messages for unapproved
+/// changes.
 fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =

@@ -1,22 +1,23 @@
-//! The reasons why a suggestion pool rejects a message.
+//! The reasons for rejecting an operator's message about a cluster change, such as a request for a change or an approval.
 
 use error_help::{Explain, Explanation};
 
 use crate::limits::{LIFETIME_S, PER_AUTHOR};
 
-/// Why a suggestion pool refuses to sign or accept a message. Each error text is written to follow a prefix such as "cannot approve: ".
+/// Why `SuggestionPool`, which tracks the cluster changes that operators suggest, refuses to sign or accept a message. Each error text is
+/// written to follow a prefix such as "cannot approve: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Rejection {
     /// The message is not signed by its claimed author, or belongs to another cluster lock.
     Forged,
-    /// The change cannot be made.
+    /// The suggested cluster change cannot be applied to this cluster. The string tells the operator why.
     Impossible(String),
     /// The suggested change is dated in the future, has expired, or has an invalid lifetime.
     Time,
-    /// The author has reached the limit of suggestions.
+    /// This node already stores the maximum number of cluster changes suggested by the same operator (`PER_AUTHOR`).
     TooMany,
-    /// The message is about a suggestion that this node does not have.
+    /// The message refers to a suggested cluster change that this node does not know.
     Unknown,
     /// The change does not need this operator's approval.
     NotRequired,
@@ -26,10 +27,10 @@ pub enum Rejection {
     /// The suggested change is no longer pending, for example because it has expired or was withdrawn. Also returned if this operator has
     /// declined it.
     Closed,
-    /// The operator has approved a conflicting suggestion. The field is that suggestion's short ID.
+    /// The operator has already approved another cluster change that conflicts with this one. The field is the other change's short ID.
     Conflict(String),
-    /// The operator can no longer decline the suggested change. This node has already sent its partial signatures to its peers, or has
-    /// finished the change. Neither can be undone.
+    /// The operator can no longer decline the cluster change. This node has already sent its partial signatures for the change's
+    /// registrations or exits, or has finished applying the change. Neither can be undone.
     TooLate,
 }
 

@@ -18,11 +18,11 @@ use crate::content::Content;
 use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
 
-/// The maximum number of cluster locks for which one request can ask a peer for proof that they were replaced.
+/// The maximum number of cluster locks in one query to a peer. The query asks whether each lock has been replaced by a newer one.
 const MAX_LOCKS_PER_QUERY: usize = 32;
 
-/// The highest epoch that an operator's report of a lock change may give as the last epoch of the old key shares. Reports above it are
-/// ignored, because the slashing ledger refuses to store huge epochs. No real chain gets this far.
+/// The highest epoch that an operator may report as the last one in which replaced key shares may sign. No real chain gets this far.
+/// Reports of a higher epoch are ignored, because the slashing DB refuses to store huge epochs.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The maximum number of reports in one message. A *report* is an operator's signed statement that a cluster lock was replaced. All reports
@@ -49,53 +49,61 @@ pub struct Replacement {
     pub id: Id,
 }
 
-/// Proofs that a cluster lock was replaced. Covers the node's current lock and earlier ones.
+/// Collects proof that the cluster has replaced a cluster lock with a newer one. Covers the lock that this node runs and the ones that it
+/// ran before.
+///
+/// A proof consists of matching signed reports from f + 1 of the lock's operators, where f is the number of faulty operators tolerated. A
+/// cluster of three has f = 0, but still needs two reports, so that one stolen node key cannot stop the other nodes.
 #[derive(Clone, Debug)]
 pub struct ReplacementProofs {
     key: NodeKey,
     node: NodePublicKey,
-    /// The node's locks, from the current lock to the oldest. Each lock comes with the operators' reports that it was replaced.
+    /// The cluster locks that this node has run, from the current one to the oldest. Each comes with any signed reports from its operators
+    /// that a newer lock has replaced it.
     locks: Vec<(LockSummary, Reports)>,
-    /// The IDs of the suggested changes that the operators abandoned before they took effect, as confirmed by this node's operator. Reports
-    /// that such a change replaced a lock are ignored.
+    /// The IDs of the cluster changes that were abandoned before they took effect, as confirmed by this node's operator. Any report that
+    /// such a change replaced a cluster lock is ignored.
     ///
-    /// Reports from f + 1 operators normally prove that a lock was replaced. But an honest node may have finished the ceremony and sent its
-    /// report before the change was abandoned. Faulty operators could then add the remaining reports, and prove a replacement that never
-    /// happened.
+    /// An honest node may have finished the key ceremony and sent its report before the change was abandoned. Faulty operators could
+    /// otherwise add their own reports, and prove a replacement that never happened.
     void: BTreeSet<Id>,
-    /// The signed messages that suggested removing operators, by ID. One is stored only after enough operators have reported that the
-    /// removal was carried out.
+    /// The signed messages that requested removing or replacing operators, keyed by the change's ID. They tell this node whether its own
+    /// operator was removed. One is stored only once there is proof that the change took place.
     removals: BTreeMap<Id, SignedMessage>,
 }
 
-/// Evidence that cluster locks were replaced. Nodes send it to each other.
+/// The signed messages that a node sends a peer to show that cluster locks were replaced by newer ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
-    /// The operators' signed reports that a lock was replaced.
+    /// Operators' signed `Body::Changed` messages, each stating that a cluster change has replaced a cluster lock with a newer one.
     pub reports: Vec<SignedMessage>,
-    /// The signed messages that suggested removing operators, for the lock replacements in the `reports` field. Each report names its
-    /// suggestion by hash, so a sender cannot substitute another one.
+    /// Shows which operators were removed when a cluster lock was replaced. Holds the signed message that suggested each removal.
+    ///
+    /// An operator's report of the replacement (in the `reports` field) contains that message's hash, so the sender cannot substitute
+    /// another one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<SignedMessage>,
 }
 
-/// The operators' verified reports that one lock was replaced.
+/// The operators' signed statements that one particular cluster lock was replaced by a newer one. Their signatures have been verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Reports {
     by_key: BTreeMap<ReportKey, (Replacement, SignedMessage)>,
 }
 
-/// Identifies one operator's report that a given cluster lock was replaced. An operator can make two such reports per lock: one when
-/// validators are added, and one when the key shares are replaced.
+/// Identifies an operator's signed report that a cluster lock was replaced by a newer one.
+///
+/// An operator can have two reports for one lock: one for a change that only added validators, and one for a change that replaced the key
+/// shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReportKey {
     operator: u8,
     replaces_shares: bool,
 }
 
-/// What the operators' signed reports prove about a cluster lock: nothing, that a newer lock added validators, or that a newer lock
-/// replaced the key shares. A proof needs matching reports from enough operators. The variants are ordered from weakest to strongest.
+/// What is proven to have happened to a cluster lock: nothing, a newer lock added validators, or a newer lock replaced the key shares. A
+/// proof is matching signed statements from `reports_needed` of the lock's operators. The variants are ordered from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proven {
     Nothing,
@@ -104,23 +112,25 @@ enum Proven {
 }
 
 impl Replacement {
-    /// Whether the change made new key shares. If false, the change only added validators.
+    /// Whether the new cluster lock replaces the old lock's key shares. If false, it only adds validators.
     fn replaces_shares(&self) -> bool {
         self.last_epoch.is_some()
     }
 }
 
-/// The stored form of one cluster lock, with the operators' reports of its replacement.
+/// The on-disk form of a cluster lock's summary, with any signed reports from operators that a newer lock has replaced it.
 #[derive(Serialize, Deserialize)]
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<SignedMessage>,
-    /// The IDs of all changes that the cluster has abandoned, including changes to earlier locks. The file on disk is a list with one
-    /// `StoredLock` per lock. Only the first, for the current lock, holds these IDs. Release 0.3.0 ignores the field.
+    /// The IDs of all cluster changes that the operators abandoned before they took effect, under any cluster lock. Set only in the first
+    /// `StoredLock` in the file, which is for the current lock. Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
-    /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the current lock holds this list. Release
-    /// 0.4.0 ignores the field.
+    /// The signed messages that suggested removing operators, over the cluster's whole history.
+    ///
+    /// The file on disk is a list with one `StoredLock` per cluster lock. All of these messages are stored in the first entry, so the field
+    /// is empty in the others. Release 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<SignedMessage>,
 }
@@ -133,7 +143,8 @@ pub(crate) fn reports_needed(nodes: usize) -> usize {
 }
 
 impl Reports {
-    /// Returns the [`Replacement`] of `lock`, if enough operators have signed matching reports of it.
+    /// Returns the cluster change that replaced `lock` with a newer lock, as a [`Replacement`]. Returns `None` unless at least
+    /// `reports_needed` operators have reported the same change.
     fn proven_replacement(&self, lock: &LockSummary) -> Option<Replacement> {
         let needed = reports_needed(lock.nodes.len());
         let reported_replacements = || self.by_key.values().map(|(replacement, _)| *replacement);
@@ -144,7 +155,8 @@ impl Reports {
         reported_replacements().filter(is_proven).max()
     }
 
-    /// Returns what these reports prove about the replacement of `lock`.
+    /// Returns whether these signed reports from operators prove that a newer cluster lock added validators to `lock`, replaced its key
+    /// shares, or neither.
     fn proven(&self, lock: &LockSummary) -> Proven {
         let Some(replacement) = self.proven_replacement(lock) else { return Proven::Nothing };
         if replacement.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
@@ -154,10 +166,10 @@ impl Reports {
         self.by_key.values().map(|(_, message)| message.clone())
     }
 
-    /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
+    /// Signs and adds this node's own statement that a newer cluster lock has replaced `lock`. Returns whether it was added.
     ///
-    /// An operator can report each lock twice. One change may add validators and keep the lock's key shares, and a later change may replace
-    /// those shares. Adds nothing if this node has already made the report that `replacement` calls for, or is not an operator of the lock.
+    /// A node can make two statements per lock: one for a change that only adds validators, and one for a change that replaces the key
+    /// shares. Adds nothing if this node has already made one of the same kind, or is not an operator of `lock`.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -177,12 +189,11 @@ impl Reports {
 }
 
 impl ReplacementProofs {
-    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's
-    /// key.
+    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the node's current cluster lock, and `key` is its
+    /// identity key.
     ///
-    /// The JSON lists the node's cluster locks, and the operators' signed reports that those locks were replaced. Damaged data is skipped.
-    /// Peers can resend a lost report. But verifying it needs the operators' keys from the lock's entry, so the report cannot be recovered
-    /// if that entry was lost too.
+    /// The JSON lists the node's cluster locks, each with the operators' signed statements that it has been replaced. Damaged data is
+    /// skipped. Peers can resend a lost statement, but the node can only verify it if the lock is still listed.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -204,7 +215,8 @@ impl ReplacementProofs {
         proofs
     }
 
-    /// Checks that the JSON is intact, so that [`ReplacementProofs::open`] will not skip any report that a lock was replaced.
+    /// Checks that the stored JSON parses, and that each operator's report in it is validly signed. [`ReplacementProofs::open`] would
+    /// silently ignore such damage.
     ///
     /// # Errors
     /// The JSON or one of its reports is damaged.
@@ -224,23 +236,24 @@ impl ReplacementProofs {
         Ok(())
     }
 
-    /// Adds the report if it is valid. Reports are added one at a time, so that an invalid one does not discard the rest.
+    /// Adds an operator's signed report that a cluster lock was replaced, or ignores it if it is invalid. Adding reports one at a time
+    /// keeps an invalid one from discarding the rest.
     fn add_report_if_valid(&mut self, report: &SignedMessage) {
         let _ = self.take(std::slice::from_ref(report));
     }
 
-    /// Records that the node now runs the lock `present`. The node's earlier locks are kept, along with the operators' reports that they
-    /// were replaced.
+    /// Makes `present` the node's current cluster lock. Earlier locks are kept, along with the operators' signed reports that newer locks
+    /// replaced them.
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
     }
 
-    /// Records that the cluster has given up on the change `id`. Drops the operators' reports that this change replaced the lock, and
+    /// Records that the operators have abandoned the cluster change `id`. Drops their signed reports that it replaced a cluster lock, and
     /// ignores any that arrive later.
     ///
-    /// Reports from f + 1 operators prove that a change took effect, and an abandoned change may already have f. If those still counted,
-    /// one faulty operator could add the last report and complete the proof.
+    /// Honest operators may have sent such reports before the change was abandoned. If those still counted, a faulty operator could add the
+    /// last one needed to prove a change that never took effect.
     pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -273,10 +286,11 @@ impl ReplacementProofs {
         &self.locks[0]
     }
 
-    /// Returns the change that replaced the current lock or its key shares, if enough operators have signed matching reports of it.
+    /// Returns the cluster change that has made this node's cluster lock outdated, or `None` until enough operators have signed matching
+    /// reports of one.
     ///
-    /// There can be two such changes: one that added validators and kept the shares, and a later one that replaced the shares. The second
-    /// is then returned, because it sets the epoch after which this node must stop signing.
+    /// If there are several, a change that replaced the key shares takes priority over one that only added validators, because this node
+    /// must stop signing with replaced shares.
     pub fn replacement(&self) -> Option<Replacement> {
         let (present, present_reports) = self.present();
         // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
@@ -296,8 +310,9 @@ impl ReplacementProofs {
         self.replacement()?.last_epoch
     }
 
-    /// Whether this node has proof that its operator was removed from the cluster. Enough operators must have reported that a change
-    /// replaced the lock, and that change must remove this operator.
+    /// Whether this node has proof that its operator was removed from the cluster. At least `reports_needed` operators must have reported
+    /// the same completed cluster change. This node must also have the signed request for that change, which must name its operator for
+    /// removal.
     pub fn is_removed(&self) -> bool {
         let Some(proven_change) = self.replacement() else { return false };
         let Some(removal) = self.removals.get(&proven_change.id) else { return false };
@@ -306,10 +321,11 @@ impl ReplacementProofs {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced`, the key shares that a peer has announced, match those of one of this node's earlier cluster locks.
+    /// Whether a peer uses the key shares of one of this node's earlier cluster locks. `announced` is the hash prefix with which the peer
+    /// identifies its set of shares.
     ///
-    /// This can also be true for the current shares, because adding validators makes a new lock but keeps the existing shares. So a match
-    /// shows that the peer is outdated only if `announced` also differs from the current shares.
+    /// This alone does not show that the peer is outdated. Adding validators creates a new lock but keeps the existing shares, so the
+    /// caller must also check that `announced` differs from the current shares.
     pub fn are_old_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let previous_locks = &self.locks[1..];
@@ -317,11 +333,11 @@ impl ReplacementProofs {
         previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs and stores this node's statement (a *report*) that the change in `replacement` has replaced the current lock. Returns whether
-    /// any report is new.
+    /// Signs and stores this node's report that the cluster change `replacement` has replaced the current cluster lock. Returns whether any
+    /// report is new.
     ///
-    /// If the change replaced the key shares, also signs a report for every older lock with the same key shares. A peer may still run such
-    /// a lock, and can verify only a report about its own lock.
+    /// If the change replaced the key shares, also signs a report for each older lock that used those same shares. A peer may still run
+    /// such a lock, and can only verify a report about its own lock.
     pub fn report(&mut self, replacement: Replacement) -> bool {
         let is_change_abandoned = self.void.contains(&replacement.id);
         if is_change_abandoned {
@@ -351,10 +367,14 @@ impl ReplacementProofs {
         Ok(self.merge_reports(verified))
     }
 
-    /// Verifies operators' signed reports that a lock was replaced, and groups them by the index of that lock in `self.locks`.
+    /// Verifies the operators' signatures on `reports`, each of which states that a cluster lock was replaced. Groups them by that lock's
+    /// index in `self.locks`.
     ///
-    /// Skips a report that names an unknown lock, or a change that the cluster has abandoned. Also skips a report that gives the old key
-    /// shares a last epoch beyond `LATEST_EPOCH`, which no real chain reaches.
+    /// Skips a report in any of these cases:
+    ///
+    /// - This node does not know the lock.
+    /// - The operators have abandoned the reported cluster change.
+    /// - It says that the old key shares may sign beyond `LATEST_EPOCH`, which no real chain reaches.
     fn verify_reports(&self, reports: &[SignedMessage]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
@@ -384,8 +404,8 @@ impl ReplacementProofs {
         Ok(offered)
     }
 
-    /// Stores verified reports that a cluster lock was replaced. The map `verified` is keyed by the lock's index in `self.locks`. Returns
-    /// whether a report was added or overwritten.
+    /// Stores operators' signed reports that a cluster lock was replaced by a newer one. The reports must already be verified. `verified`
+    /// is keyed by the replaced lock's index in `self.locks`. Returns whether a report was added or overwritten.
     fn merge_reports(&mut self, verified: BTreeMap<usize, Reports>) -> bool {
         let mut is_new = false;
         for (lock_index, offered) in verified {
@@ -403,8 +423,8 @@ impl ReplacementProofs {
         is_new
     }
 
-    /// Stores the signed `message` that suggested removing or replacing operators. Does so only if enough operators have reported that this
-    /// change replaced the lock. Returns whether the message is new.
+    /// Stores `message`, a signed request to remove or replace operators, so that this node can tell whether its own operator was removed.
+    /// Does so only if there is proof that the request was carried out. Returns whether the message was newly stored.
     pub fn add_removal(&mut self, message: &SignedMessage) -> bool {
         let Body::Suggestion(suggestion) = &message.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -429,10 +449,10 @@ impl ReplacementProofs {
         true
     }
 
-    /// Verifies and adds the evidence that another node has sent. Returns whether anything was new.
+    /// Verifies and stores a peer's evidence that cluster locks were replaced by newer ones. Returns whether anything was new.
     ///
-    /// The evidence has two parts: operators' signed statements that a cluster lock was replaced, and the signed proposals for any of those
-    /// changes that removed operators.
+    /// The evidence holds the operators' signed reports of each cluster change. If a change removed operators, it also holds the signed
+    /// request that names them.
     ///
     /// # Errors
     /// As [`ReplacementProofs::take`].
@@ -447,8 +467,8 @@ impl ReplacementProofs {
         Ok(is_new)
     }
 
-    /// Returns the operators' signed statements that the cluster locks in `requested` were replaced. If such a change removed operators,
-    /// the result also holds the signed message that proposed it, which names them.
+    /// Returns the operators' signed reports that newer cluster locks replaced those whose hashes are in `requested`. If operators were
+    /// removed in the process, also returns the signed request that names them.
     pub fn evidence(&self, requested: &[Root]) -> Evidence {
         let reports = self.reports(requested);
         let reported: BTreeSet<Id> = reports.iter().map(SignedMessage::id).collect();
@@ -456,8 +476,8 @@ impl ReplacementProofs {
         Evidence { reports, removals }
     }
 
-    /// Returns proofs for the cluster locks in `requested`. Each proof shows that a lock's key shares were replaced. Returns `None` if the node
-    /// has no such proof.
+    /// Returns proof that the key shares of the requested cluster locks have been replaced, in the form of the operators' signed reports.
+    /// `requested` holds lock hashes. Locks for which this node has no proof are left out, and the result is `None` if that leaves none.
     pub fn proofs_for(&self, requested: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
         let proven: Vec<Root> =
@@ -468,15 +488,18 @@ impl ReplacementProofs {
         Some(self.evidence(&proven))
     }
 
-    /// Returns the locks whose key shares were provably replaced.
+    /// Returns this node's cluster locks whose key shares were replaced by new ones, as proven by matching signed reports from enough
+    /// operators.
     fn locks_with_replaced_shares(&self) -> impl Iterator<Item = &LockSummary> {
         let replaced =
             self.locks.iter().filter(|(lock, reports)| reports.proven(lock) == Proven::SharesReplaced);
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of recently removed operators: those that are in a previous lock, but not in the current one. A previous lock
-    /// counts only if there is proof that its key shares were replaced. The returned nodes may not know yet that they were removed.
+    /// Returns the nodes that are in an earlier cluster lock but not in the current one. They may not know yet that they were removed.
+    ///
+    /// An earlier lock counts only if enough operators have reported the same last epoch for its key shares, and `now` is at most
+    /// `VISIT_EPOCHS` after that epoch.
     pub fn recently_removed_nodes(&self, now: Epoch) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let mut removed = BTreeSet::new();
@@ -493,8 +516,8 @@ impl ReplacementProofs {
         removed
     }
 
-    /// Returns the hashes of the cluster locks for which this node has no proof that their key shares were replaced. The node queries its
-    /// peers for such proofs.
+    /// Returns the hashes of this node's cluster locks for which it has no proof that their key shares were replaced. The node asks its
+    /// peers about these locks, in case it has missed a cluster change.
     ///
     /// The latest lock comes first. The list has at most `MAX_LOCKS_PER_QUERY` entries, so that it fits in one request.
     pub fn unsettled(&self) -> Vec<Root> {
@@ -503,11 +526,10 @@ impl ReplacementProofs {
         unproven.map(|(lock, _)| lock.hash).take(MAX_LOCKS_PER_QUERY).collect()
     }
 
-    /// Returns the hashes of the cluster locks about which this node queries its peers, to learn whether they were replaced. These are the
-    /// locks whose key shares are not yet proven to be replaced.
+    /// Returns the hashes of the cluster locks about which to ask peers, "Has this lock been replaced?" These are the node's current and
+    /// earlier locks, except for those whose key shares are already proven to be replaced.
     ///
-    /// The current lock stays in the list after that proof, until the node knows whether its own operator was removed. The proof gives only
-    /// the ID of the change. The removed operators are named in the suggestion itself, which a peer may not have sent yet.
+    /// The current lock is also included while the node does not yet know whether a cluster change has removed its operator.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -517,8 +539,9 @@ impl ReplacementProofs {
         locks
     }
 
-    /// Whether enough operators have reported that the cluster lock was replaced, but this node does not know whether its own operator was
-    /// removed in that change.
+    /// Whether there is proof that the current cluster lock was replaced, but this node cannot tell whether its own operator was removed.
+    /// That happens if it has neither taken part in replacing the key shares nor received the signed request that names the removed
+    /// operators.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has reported that the key shares were replaced, it took part in the ceremony. So it knows which operators were
@@ -537,7 +560,8 @@ impl ReplacementProofs {
         !knows_who_was_removed
     }
 
-    /// Returns the operators' signed reports that the `requested` locks were replaced, as many as fit in one message.
+    /// Returns the operators' signed `Body::Changed` messages for the cluster locks whose hashes are in `requested`, as many as fit in one
+    /// response. Each states that a newer lock has replaced one of them.
     pub fn reports(&self, requested: &[Root]) -> Vec<SignedMessage> {
         let find_lock = |hash: &Root| self.locks.iter().find(|(lock, _)| lock.hash == *hash);
         let known_locks = requested.iter().take(MAX_LOCKS_PER_QUERY).filter_map(find_lock);
@@ -547,7 +571,8 @@ impl ReplacementProofs {
             .collect()
     }
 
-    /// Returns the nodes of the current lock, followed by the nodes of previous locks. Leaves out duplicates and this node itself.
+    /// Returns the public keys of the cluster's present and past nodes, without duplicates and without this node. Those in the current
+    /// cluster lock come first. These nodes may connect to ask for proof that their lock was replaced.
     pub fn nodes(&self) -> Vec<NodePublicKey> {
         let mut seen = BTreeSet::from([self.node]);
         self.locks

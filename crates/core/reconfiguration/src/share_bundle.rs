@@ -1,8 +1,8 @@
-//! A *share bundle* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the bundle. The
-//! decryption key exists only in backups that the node made before it got those shares.
+//! A *share bundle* is an encrypted copy of a node's new key shares, stored by its peers (docs/protocol/recovery.md). It lets the node
+//! recover those shares from a backup that was made before they existed. Only the node's backups hold the decryption key.
 //!
-//! A bundle also states the epoch after which its shares take over. The node signs the whole bundle, so a peer can withhold it, but cannot
-//! forge it or change that epoch.
+//! A bundle also states the epoch after which the new shares sign in place of the old ones. The node signs the whole bundle, so a peer can
+//! withhold it, but cannot forge it or change that epoch.
 
 use cluster::hash::hash_bytes;
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -11,35 +11,39 @@ use serde::{Deserialize, Serialize};
 
 use crate::replacement::{LockSummary, ReplacementProofs};
 
-/// The domain separator for share bundle signatures.
+/// The domain separator for a node's signature on a share bundle, the encrypted copy of its key shares that peers store.
 const DOMAIN: &[u8] = b"phalanx parcel 1";
 
 /// The maximum size of a share bundle's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
-/// The maximum number of recovery keys that a node keeps. Each backup has one, to which the node encrypts its later key shares. The node
-/// keeps the keys of its first backup and of its latest backups.
+/// The maximum number of backup public keys that a node keeps. Each backup has its own key pair. The node encrypts new key shares to the
+/// public keys, so that it can recover them with an older backup.
+///
+/// At the limit, the node keeps the keys of its first backup and of its latest backups.
 const MOST_KEYS: usize = 16;
 
-/// Identifies a cluster lock and orders it relative to the cluster's other locks.
+/// Identifies a cluster lock, with the data needed to tell whether it is newer than another lock of the same cluster.
 ///
-/// Locks are ordered first by `last_old_epoch`, the epoch after which their key shares took over, and then by `validators`. This works
-/// because every new lock either has new key shares, which take over later than the previous ones did, or has more validators.
+/// Every new lock either replaces the key shares or adds validators. So the newer lock is the one whose shares start signing later (a
+/// higher `last_old_epoch`). If that is equal, it is the one with more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
-    /// The hash of the cluster lock. Each lock in the cluster's history is one generation.
+    /// The hash of the cluster lock. A *generation* is one lock in a cluster's history, since each change of its operators, key shares or
+    /// validators creates a new lock.
     pub lock: Root,
-    /// The hash of the lock's key shares ([`Lock::shares_hash`]).
+    /// Identifies the set of key shares that this cluster lock uses ([`Lock::shares_hash`]). It changes with a resharing, but not when
+    /// validators are added.
     pub shares: Root,
     /// The epoch after which this lock's key shares took over from the shares that they replaced. `None` if the node had no earlier shares.
     pub last_old_epoch: Option<Epoch>,
-    /// The number of validators in the lock.
+    /// The number of validators in the cluster lock. Of two locks with the same key shares, the one with more validators is newer.
     pub validators: usize,
 }
 
 impl Generation {
-    /// Returns the identity of `lock` and its position in the cluster's sequence of locks. `last_old_epoch` is the last epoch in which the
-    /// previous key shares could sign.
+    /// Extracts the hashes and validator count of `lock`, so that it can be compared with older and newer cluster locks. `last_old_epoch`
+    /// is the last epoch in which the previous key shares could sign, or `None` if there were none.
     pub fn of(lock: &Lock, last_old_epoch: Option<Epoch>) -> Generation {
         Generation {
             lock: lock.lock_hash,
@@ -49,12 +53,12 @@ impl Generation {
         }
     }
 
-    /// Whether a node may switch from its current cluster lock, `present`, to the lock that `self` identifies. `present_expiry` is the last
-    /// epoch in which the current key shares may sign, if enough operators have reported one.
+    /// Whether the cluster lock that `self` identifies may replace the node's current lock, `present`. `present_expiry` is the last epoch
+    /// in which the current key shares may sign, if the operators have proven one.
     ///
-    /// - If both locks have the same key shares, `self` must have more validators, and the shares must have no expiry.
-    /// - Otherwise the shares of `self` must be newer, and must take over only after `present_expiry` if that is known. `self` must also
-    ///   have at least as many validators.
+    /// - With the same key shares, `self` must add validators, and `present_expiry` must be `None`.
+    /// - With different key shares, `self` must have at least as many validators. Its shares must start signing later than the current ones
+    ///   did, and after `present_expiry` if that is set.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -69,14 +73,14 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// For a node restored from a backup, chooses the newest usable share bundle, an encrypted copy of newer key shares. `self` identifies
-    /// the cluster lock in the backup. `offered` lists the bundles that one peer stores for the node.
+    /// Chooses which newer key shares a node should recover after a restore from backup. `self` identifies the cluster lock in the backup.
+    /// `offered` describes the encrypted copies of this node's shares (share bundles) that one peer stores. The newest usable copy wins.
     ///
-    /// Returns `None` if the backup appears to be up to date: the peer has no newer bundle, and `proofs` does not show that the backup's
-    /// lock was replaced.
+    /// Returns `None` if the backup appears to be up to date: the peer has no newer copy, and `proofs` does not show that the backup's
+    /// cluster lock was replaced.
     ///
     /// # Errors
-    /// The reason why this peer's bundles cannot be used.
+    /// The reason why this peer's copies cannot be used.
     pub fn choose(
         &self,
         offered: &[Label],
@@ -121,13 +125,13 @@ pub struct RecoveryKey {
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
 impl RecoveryKeys {
-    /// Whether the list is empty, so that the node knows of no backup to which it could encrypt its key shares.
+    /// Whether the node knows no backup's public encryption key. It then cannot encrypt copies of its key shares for its peers to store.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Adds the recovery key of a new backup. If there are too many keys, drops the second oldest. The oldest key is kept, so that the
-    /// first backup stays usable.
+    /// Adds a new backup's public encryption key, to which the node will encrypt its later key shares. If there are then more than
+    /// `MOST_KEYS` keys, drops the second oldest. The oldest is kept, so that the first backup stays usable.
     pub fn add(&mut self, key: RecoveryKey) {
         self.0.push(key);
         if self.0.len() > MOST_KEYS {
@@ -135,14 +139,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the public keys to which the share bundle for `lock` is encrypted, one per backup.
+    /// Returns the public keys with which to encrypt this node's key shares, so that peers can store a copy. `lock` is the hash of the
+    /// shares' cluster lock. Each matching private key is in one of the node's backups.
     ///
-    /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
-    /// stole such a backup could otherwise decrypt the bundle, and so bypass the passphrase.
+    /// Backups made under `lock` are left out. They already hold these shares, protected by a passphrase, and a thief could bypass it by
+    /// decrypting the peers' copy.
     ///
-    /// The exception is when a bundle already exists (`has_bundle`), and this list has only backups of `lock`. The existing bundle was
-    /// encrypted to older backups that have since been discarded. Anyone who finds one of those could still decrypt the bundle, so it must
-    /// be overwritten. The backups of `lock` are the only recipients left for that.
+    /// The exception is when the operator has discarded all other backups, and a copy already exists (`has_bundle`). That copy must be
+    /// encrypted again with the remaining keys, so that a discarded backup can no longer decrypt it.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -153,7 +157,7 @@ impl RecoveryKeys {
             .collect()
     }
 
-    /// Serializes the recovery keys as JSON, for storing on disk.
+    /// Serialises the public keys of the node's backups as JSON, for storing on disk.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("texts always make JSON")
     }
@@ -174,16 +178,16 @@ pub struct Label {
     pub node: NodePublicKey,
     /// The size of the lock's file. A node that fetches the lock from a peer downloads at most twice this many bytes.
     pub lock_bytes: usize,
-    /// A hash of the recovery keys that can decrypt the bundle.
+    /// A hash of the public keys to which the key shares are encrypted. Each key belongs to one of the node's backups.
     pub recipients: Root,
 }
 
 impl Label {
-    /// Whether to keep the share bundle with this label, an encrypted copy of the key shares of the node `self.node`. `present` and `next`
-    /// are the storing node's current and next locks. `all` lists the bundles that it stores.
+    /// Whether a node should keep storing the encrypted copy of key shares that this header describes. `present` and `next` are the storing
+    /// node's current and upcoming cluster locks. `all` has the headers of all the copies that it stores.
     ///
-    /// A bundle for a previous lock might be the only backup of its owner's key shares. So it is kept until the owner sends a bundle for
-    /// the current lock, or leaves the cluster.
+    /// A copy for either lock is kept. A copy for an earlier lock might be the only backup of its owner's shares. So it is kept until the
+    /// owner sends a copy for the current lock, or leaves the cluster.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         let is_senders_only_backup = present.nodes.contains(&self.node) && !is_replaced;
@@ -191,7 +195,7 @@ impl Label {
         is_for_present_or_next_lock || is_senders_only_backup
     }
 
-    /// Whether the share bundle belongs to `lock`, and to one of that lock's operators.
+    /// Whether the encrypted key shares under this header are for the cluster lock `lock`, and belong to a node listed in that lock.
     pub fn is_of(&self, lock: &LockSummary) -> bool {
         self.generation.lock == lock.hash && lock.nodes.contains(&self.node)
     }
@@ -227,7 +231,7 @@ impl TryFrom<Unverified> for ShareBundle {
 }
 
 impl ShareBundle {
-    /// Creates a bundle by signing the label and the encrypted shares. `key` must belong to `label.node`.
+    /// Signs `content`, a node's encrypted key shares, together with their unencrypted header `label`. `key` must belong to `label.node`.
     pub fn sign(label: Label, content: Vec<u8>, key: &NodeKey) -> ShareBundle {
         ShareBundle(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }

@@ -1,11 +1,12 @@
-//! Decides three things when a node starts: whether the node runs, whether it switches to its next lock, and which checks it must pass
-//! before signing. The node and the simulator share this code.
+//! Decides whether a starting node runs, whether it first switches to a new cluster lock from a cluster change, and which checks it must
+//! pass before signing. The node and the simulator share this code.
 //!
 //! A starting node calls these functions in order, and then runs the duty engine:
 //!
-//! 1. `first_action` decides whether to refuse to run, to switch to the next lock, or to run with the current lock.
+//! 1. `first_action` decides whether to refuse to run, to switch to the new lock, or to run with the current one.
 //! 2. `FirstUse::at` applies only to key shares that have signed nothing yet. It decides whether the node must wait before using them.
-//! 3. `Precautions::of` chooses the checks to pass before signing: the rollback check and the doppelganger check.
+//! 3. `Precautions::of` decides whether to run the doppelganger check, and whether to ask the peers if the slashing DB is missing
+//!    signatures.
 
 use eth::{Epoch, Spec};
 use qbft::Time;
@@ -19,16 +20,18 @@ pub enum FirstAction {
     Refuse,
     /// A cluster change has produced a new lock. The node first switches to that lock, and then runs.
     Switch,
-    /// The node runs with its current lock.
+    /// The node runs with its current cluster lock, because there is no newer one or it is too early to switch.
     Run,
 }
 
-/// The state of the cluster lock that a node has yet to switch to, as found at startup.
+/// The state, at startup, of a new cluster lock that is on disk but has not yet replaced the node's current one.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingLock {
-    /// The last epoch of the old shares; `None` if the lock only adds validators.
+    /// The last epoch in which the current key shares may sign, before those of the pending cluster lock take over. `None` if that lock
+    /// only adds validators, so that the current shares do not expire.
     pub last_epoch: Option<Epoch>,
-    /// Whether the lock's ceremony is over for all operators. Until then, the peers may still need messages from this node.
+    /// Whether all operators have finished the key ceremony that created the new cluster lock. Until then, the peers may still need
+    /// messages from this node.
     pub is_ceremony_over: bool,
 }
 
@@ -55,18 +58,22 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// What a starting node does if a marker file says that its key shares have signed nothing yet. Such shares need no rollback check, which
-/// asks the peers whether the slashing ledger is missing signatures.
+/// Whether a node that starts with new, unused key shares must wait, or may begin to use them. A file in the data directory marks the
+/// shares as unused.
+///
+/// Shares that have signed nothing need no rollback check, in which the node asks its peers whether its slashing DB is missing signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// Wait until the given time, when the peers restart with the new key shares. The file that marks the shares as unused is kept, so that
-    /// this node resumes the wait if it restarts earlier.
+    /// The node must wait until the given time, when the whole cluster starts using the new key shares. They stay marked as unused on disk,
+    /// so the wait resumes after a restart.
     WaitUntil(Time),
-    /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
-    /// would still treat the shares as unused, and would skip the rollback check.
+    /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise a later start would
+    /// assume that they have signed nothing, and would not ask the peers whether the slashing DB is missing signatures.
     Begin {
-        /// If `Some`, the node trusts its slashing ledger from this time on, without asking its peers whether the ledger is missing
-        /// signatures. See [`UnusedShares::trusted_since`].
+        /// The time from which the node may sign with its new key shares without first asking peers whether its slashing DB is missing
+        /// signatures. That is safe because the shares have never signed.
+        ///
+        /// `None` if the shares' first slot has already ended, so the node asks as usual. See [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
     },
 }
@@ -84,10 +91,12 @@ impl FirstUse {
     }
 }
 
-/// The operator's settings, and whether the key shares are new. [`Precautions::of`] uses these inputs to choose the node's startup checks.
+/// The inputs from which [`Precautions::of`] chooses the node's startup checks: the flags `--trust-ledger` and `--doppelganger-epochs`, and
+/// whether this is the first start after a resharing.
 #[derive(Clone, Copy, Debug)]
 pub struct Circumstances {
-    /// Whether the operator has passed `--trust-ledger`.
+    /// Whether the operator has passed `--trust-ledger`, to start signing without asking the peers whether the slashing DB is missing
+    /// signatures. Ignored after a restore from backup or a migration from Charon.
     pub operator_trusts_ledger: bool,
     /// The number of epochs that the doppelganger check lasts (`--doppelganger-epochs`). Zero skips the check.
     pub doppelganger_epochs: u64,
@@ -104,7 +113,8 @@ pub struct Precautions {
     /// Whether the node trusts its slashing ledger from the start. It then skips the rollback check, which asks the peers whether the
     /// ledger is missing signatures.
     pub trusts_ledger: bool,
-    /// The decision about the doppelganger check, which watches the chain for another signer.
+    /// Whether this start skips, continues or may begin the doppelganger check, which watches the chain for another signer of the same
+    /// validators.
     pub watch: Watch,
     /// Whether the node starts from a restored backup.
     pub is_restored: bool,

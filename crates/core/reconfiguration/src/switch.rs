@@ -17,16 +17,18 @@ pub use crate::node_state::UnusedShares;
 /// wait, in epochs.
 const CEREMONY_WAIT_EPOCHS: u64 = 10;
 
-/// The maximum number of times that a node postpones its restart because too few other nodes can sign. Without this limit, a dead peer
-/// would block a change forever.
+/// How many times a node may postpone a planned restart, such as one to load a new cluster lock, because too few other nodes can sign.
+/// Without this limit, a dead peer would block the restart forever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
 /// The maximum number of times that a node moves its scheduled restart to a later slot to avoid missing a block proposal. The limit is
 /// needed because on a test network the cluster may propose every block.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
-/// Whether a restart at the end of this slot could make the cluster miss one of its `proposals`. A node does not vote in the slot in which
-/// it starts. That is the next slot, or the one after if the restart is slow.
+/// Whether restarting at the end of `slot` could make the cluster miss a block, because one of the next two slots is in `proposals`.
+///
+/// A node takes no part in consensus during the slot in which it starts. A restarted node starts in `slot + 1`, or in `slot + 2` if the
+/// restart is slow.
 pub fn restart_meets_proposal(slot: Slot, proposals: &BTreeSet<Slot>) -> bool {
     proposals.range(Slot(slot.0 + 1)..=Slot(slot.0 + 2)).next().is_some()
 }
@@ -39,8 +41,8 @@ pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }
 
-/// Whether a node has waited long enough for its peers to finish a ceremony that adds validators. `since` is the epoch in which the node
-/// got the new cluster lock.
+/// Whether a node should stop waiting for its peers to finish a key ceremony that adds validators, and go ahead with the new cluster lock.
+/// True once `CEREMONY_WAIT_EPOCHS` have passed since `since`, the epoch in which the node got that lock.
 pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
@@ -52,8 +54,8 @@ pub fn max_switch_epochs(nodes: usize) -> u64 {
     CEREMONY_WAIT_EPOCHS + (turns_per_node * nodes) as u64
 }
 
-/// Returns the next epoch after `now` in which this node may switch to a lock with more validators. The nodes take turns, one per epoch, so
-/// that the others keep signing during each restart.
+/// Returns the next epoch after `now` in which this node may restart to load a new cluster lock that adds validators. The nodes take turns,
+/// one per epoch, so that the others keep signing.
 pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
     let nodes = nodes as u64;
     let next = now.0 + 1;
@@ -61,7 +63,8 @@ pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
     Epoch(next + epochs_to_wait)
 }
 
-/// Returns the first slot after `now` in which it is this node's turn to restart. The turns of the nodes are two slots apart.
+/// Returns the first slot after `now` in which this node may make a planned restart, for example to adopt a new fork schedule. The nodes
+/// take turns, two slots apart, so that the others keep signing.
 pub fn own_slot(me: PeerIndex, nodes: usize, now: Slot) -> Slot {
     let cycle_slots = 2 * nodes as u64;
     let own_offset = 2 * u64::from(me.0);

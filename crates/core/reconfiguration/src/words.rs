@@ -7,7 +7,7 @@ use crate::content::Content;
 use crate::entry::{Entry, State};
 
 impl Content {
-    /// Returns a short description of the change.
+    /// Returns a short description of this cluster change for operators, such as "exit 2 validators".
     pub fn title(&self) -> String {
         let validators = count(self.validator_positions().len(), "validator");
         match self {

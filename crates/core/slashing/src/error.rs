@@ -5,13 +5,13 @@ use eth::Root;
 
 use crate::Rejection;
 
-/// An error from opening, importing into or maintaining a ledger.
+/// An error from opening, importing into or maintaining the slashing protection database.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
     /// The store could not be read or written.
     Store(#[from] StoreError),
-    /// The ledger rejected the whole operation (see [`Rejection::LedgerClosed`]).
+    /// The slashing DB refused the operation, for example because it is closed after a failed write ([`Rejection::LedgerClosed`]).
     Refused(#[from] Rejection),
     /// The interchange file is not valid EIP-3076 JSON.
     Malformed(String),
@@ -22,7 +22,7 @@ pub enum Error {
     },
     /// The histories belong to different networks, so they cannot be merged.
     SeveralNetworks {
-        /// The genesis validators root of the earlier histories.
+        /// The first non-zero genesis validators root among the EIP-3076 histories being merged.
         one: Root,
         /// The genesis validators root of the first history from a different network.
         other: Root,

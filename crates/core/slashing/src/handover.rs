@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Interchange, Rejection, Signable, SignedAttestation, SignedBlock, ValidatorHistory, Watermark};
 
-/// The point at which a ledger's key shares expire. From then on, new key shares sign for the same validators.
+/// The last epoch in which the slashing DB lets a node's current key shares sign. After that epoch, new key shares sign for the same
+/// validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The last epoch of the old shares. They sign no attestation with a later target, and no block in a later epoch.
@@ -19,9 +20,10 @@ pub struct Handover {
 /// shares take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandoverChange {
-    /// The ledger will refuse every attestation and block after `last_epoch`, because new key shares take over then.
+    /// Sets the expiry: the slashing DB will refuse every attestation and block after the epoch `Handover::last_epoch`, because new key
+    /// shares take over then.
     Promised(Handover),
-    /// The ledger's expiry epoch for the key shares is removed, so the shares can keep signing.
+    /// Removes the slashing DB's limit on the last epoch in which the key shares may sign, so that they can keep signing.
     Withdrawn,
 }
 
@@ -31,13 +33,15 @@ impl Handover {
         Slot(self.last_epoch.0.saturating_add(1).saturating_mul(self.slots_per_epoch).saturating_sub(1))
     }
 
-    /// Returns the initial signing history for the new key shares. It keeps them from signing anything that conflicts with the old shares'
-    /// signatures.
+    /// Returns the EIP-3076 history with which the slashing DB of the new key shares starts. It keeps them from signing anything that
+    /// conflicts with what the old shares signed up to `last_epoch`.
     ///
-    /// The history forbids targets up to `last_epoch`, and blocks up to the last slot of `last_epoch`. It also forbids sources before
-    /// `last_epoch - 1`. That is the highest source that the old shares can have signed, so a lower one could surround an old attestation.
+    /// The history forbids:
     ///
-    /// The history's genesis validators root is zero, which stands for any network.
+    /// - Blocks and attestation targets in or before `last_epoch`.
+    /// - Attestation sources before `last_epoch - 1`. The old shares may have signed that source, so a lower one could be a surround vote.
+    ///
+    /// Its genesis validators root is zero, which stands for any network.
     pub fn history(self, validators: impl IntoIterator<Item = GroupKey>) -> Interchange {
         let vote = SignedAttestation {
             source_epoch: Epoch(self.last_epoch.0.saturating_sub(1)),
@@ -53,7 +57,8 @@ impl Handover {
         Interchange::new(Root::ZERO, validators.into_iter().map(signed).collect())
     }
 
-    /// Refuses a message whose epoch is after the last epoch of the old key shares.
+    /// Refuses an attestation or block for an epoch after `self.last_epoch`. This node's key shares expire after that epoch, and new shares
+    /// of the same validator keys take over.
     pub(crate) fn check(self, what: Signable) -> Result<(), Rejection> {
         // The new shares sign in all epochs after the handover, and have their own ledgers. If the old shares also signed in such an epoch,
         // no ledger would notice a slashable conflict between the two signatures.

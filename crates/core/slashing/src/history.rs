@@ -26,7 +26,8 @@ pub(crate) enum Novelty {
     Repeated,
 }
 
-/// One validator's signing history: its most recent attestations and blocks, and a floor that covers the pruned ones.
+/// One validator's signing history: its most recent attestations and blocks, and a lower bound for signing (`floor`). The bound rules out
+/// any message that could conflict with older, pruned records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     floor: Floor,
@@ -58,7 +59,8 @@ impl History {
         }
     }
 
-    /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
+    /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote and no surround vote. A new attestation also needs a
+    /// source epoch at or above the lower bound in `self.floor`, and a target epoch above it.
     fn check_attestation(&self, vote: SignedAttestation) -> Result<Novelty, Rejection> {
         check_in_range(vote.source.0)?;
         check_in_range(vote.target.0)?;
@@ -94,7 +96,8 @@ impl History {
         Ok(())
     }
 
-    /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and nothing at or below the floor.
+    /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and no new block at or below the slot in `self.floor`,
+    /// the lower bound for signing.
     fn check_block(&self, block: Proposal) -> Result<Novelty, Rejection> {
         check_in_range(block.slot.0)?;
         if self.blocks.iter().any(|earlier| earlier.slot == block.slot && *earlier != block) {
@@ -131,8 +134,8 @@ impl History {
         self.assert_sound();
     }
 
-    /// Asserts that the records are sorted and pruned, and have a floor. A damaged ledger file cannot trigger these assertions:
-    /// [`History::record`] sorts and prunes whatever it is given.
+    /// Asserts that the records are sorted and within the retention limits, and that a lower bound for signing is set for each kind of
+    /// record present. A damaged database file cannot trigger these assertions: [`History::record`] establishes all this for any input.
     fn assert_sound(&self) {
         assert!(self.votes.is_sorted() && self.blocks.is_sorted(), "records are out of order");
         assert!(
@@ -155,7 +158,8 @@ impl History {
         }
     }
 
-    /// Removes the oldest blocks beyond the limit, and raises the floor to cover them.
+    /// Removes the oldest blocks until at most `RETAINED_BLOCKS` remain. Raises the lower bound for signing, so that new blocks at or below
+    /// a removed block's slot are refused.
     fn prune_blocks(&mut self) {
         while self.blocks.len() > RETAINED_BLOCKS {
             let Proposal { slot, .. } = self.blocks.remove(0);
@@ -166,15 +170,15 @@ impl History {
         }
     }
 
-    /// Raises the validator's floor, its lower bound for signing; never lowers it. A message below the floor can still be signed again if
-    /// its signing root is on record.
+    /// Raises the validator's lower bound for signing to `at_least`, but never lowers it. The bound applies only to new messages, not to
+    /// repeats of a message whose signing root is still recorded.
     pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
         let current = Watermark::from(self.floor);
         let raised = current.raised_to(at_least.into());
         self.floor = Floor::from(raised);
     }
 
-    /// Returns the limit below which new messages are refused.
+    /// Returns the lower bounds on the source epoch, target epoch and block slot of any new message that this validator signs.
     pub(crate) fn floor(&self) -> Floor {
         self.floor
     }

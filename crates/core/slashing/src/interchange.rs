@@ -41,7 +41,8 @@ pub struct ValidatorHistory {
     pub signed_attestations: Vec<SignedAttestation>,
 }
 
-/// A signed block.
+/// An entry of `signed_blocks` in an EIP-3076 interchange file. It records that the validator signed a block for a slot, without the block
+/// itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedBlock {
     /// The slot of the block.

@@ -18,34 +18,35 @@ use crate::{
 
 pub use import::{Conflict, Imported, Strategy};
 
-/// The slashing protection database: the attestations and blocks that a node has permitted, kept durably in a [`Store`].
+/// The slashing protection database: the attestations and blocks that a node has been permitted to sign, kept durably in a [`Store`].
 ///
 /// # What the caller must do
 ///
-/// 1. [`open`](Ledger::open) the store, and never use a second ledger for the same key shares. [`register`](Ledger::register) new
+/// 1. [`open`](Ledger::open) the store, and never use a second database for the same key shares. [`register`](Ledger::register) new
 ///    validators, since unknown ones are refused.
-/// 2. Call [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
-/// 3. Release an attestation or block signature only if a [`Permit`] grants its signing root. A successful check is not a permit.
+/// 2. Pass the current slot to [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
+/// 3. Release an attestation or block signature only if a [`Permit`] grants its signing root. A successful check is not enough.
 /// 4. Query the peers for the signatures that they have seen from this node. Leave out the signatures that this process has sent, and pass
 ///    the rest to [`reconcile`](Ledger::reconcile).
 ///
 /// # Guarantees
 ///
-/// The ledger permits an attestation or block only after its record is durable. It never permits one that would form a slashable pair with
-/// an earlier record. The ledger cannot detect by itself that its store was replaced by an older copy.
+/// An attestation or block is permitted only after its record is durable, and never if it would form a slashable pair with an earlier
+/// record. The database cannot detect by itself that its store was replaced by an older copy.
 ///
 /// # Reopening
 ///
-/// After a failed write the ledger stays closed, because it is unknown whether the records are on disk. A second sync does not help, since
-/// a kernel may drop unwritten pages when a sync fails. Reopening the store reads and syncs it again, which removes the doubt. The node
-/// does so before the next request:
+/// After a failed write the database stays closed, because the records may or may not be on disk. A second sync does not help, since a
+/// kernel may drop unwritten pages when a sync fails. Reopening reads and syncs the store again. The node does so before the next request:
 ///
-/// 1. Keep a copy of [`inherited`](Ledger::inherited). Drop the closed ledger, so that its store releases the file lock.
+/// 1. Copy [`inherited`](Ledger::inherited), which says what was signed outside this process. Drop the closed `Ledger` to release the file
+///    lock.
 /// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
 /// 3. The store may now be an older copy. So call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted or
 ///    learned from peers.
-/// 4. If the key shares had a last epoch, store that epoch again.
-/// 5. Call [`set_present`](Ledger::set_present) and [`set_slashed`](Ledger::set_slashed) again, because their values are not stored.
+/// 4. If the key shares were set to expire after a certain epoch, store that epoch again.
+/// 5. Set the current slot ([`set_present`](Ledger::set_present)) and the slashed validators ([`set_slashed`](Ledger::set_slashed)) again,
+///    because neither is stored.
 #[derive(Debug)]
 pub struct Ledger<S> {
     store: S,
@@ -59,10 +60,11 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// For each validator, the highest epochs and slot that were signed outside this process, such as before a restart.
+/// For each validator, the highest attestation epochs and block slot that this process did not sign itself, such as those signed before a
+/// restart.
 ///
-/// The values are copied from the ledger at startup. Imports and reports from peers raise them, but this process's own signatures do not.
-/// So a ledger record above these values must be this process's own.
+/// The values are copied from the slashing DB at startup. They rise when a history is imported, or when peers report signatures that the DB
+/// lacks. This process's own signatures never raise them, so any record above them was made by this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -78,9 +80,10 @@ impl Inherited {
 }
 
 impl<S: Store> Ledger<S> {
-    /// Opens a ledger by reading everything in the store. The stored records count as signatures of earlier processes ([`Inherited`]).
+    /// Opens the slashing DB by reading everything in the store. All stored records are treated as signed before this process started
+    /// ([`Inherited`]).
     ///
-    /// The new ledger knows neither the current slot nor which validators are slashed. The caller has to set both.
+    /// The opened database knows neither the current slot nor which validators are slashed. The caller has to set both.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -112,21 +115,22 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// Makes this ledger the successor of a closed ledger in the same process. Call this after reopening the store.
+    /// Hands `inherited` over from a closed instance of the slashing DB to this one. Call this when the same process reopens the DB.
     ///
-    /// `inherited` comes from the closed ledger, and says what other processes signed. Without it, the reopened ledger would attribute this
-    /// process's own records to other processes.
+    /// `inherited` is what was signed outside this process, such as before a restart. It is compared with peers' reports to detect missing
+    /// records. By default it is everything in the DB when it is opened, which after a reopen would wrongly include this process's own
+    /// signatures.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
         self
     }
 
-    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. Peers' reports are compared
-    /// with these values to detect missing records.
+    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. If a peer has seen higher ones
+    /// from such an earlier run, the slashing DB is missing a record.
     ///
-    /// Pass them to [`continuing`](Ledger::continuing) after the store is reopened. Otherwise the reopened ledger would count this
-    /// process's own records among them, which could hide a missing record.
+    /// If this process reopens the DB, pass them to [`continuing`](Ledger::continuing). The reopened DB cannot otherwise tell them from
+    /// this process's own records, which could hide a missing record.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
@@ -162,14 +166,15 @@ impl<S: Store> Ledger<S> {
         self.slashed = validators;
     }
 
-    /// Checks every item, and records the permitted items in one durable commit. Grants them only after that commit.
+    /// Checks each attestation or block in `request` against the slashing rules, and records the safe ones in one durable commit. Only then
+    /// returns the `Permit` that allows signing them.
     ///
-    /// Each item is also checked against the earlier items of the request. An item whose signing root is already recorded is granted again,
-    /// and needs no write.
+    /// Each message is also checked against the earlier messages in the request. One whose signing root is already recorded is allowed
+    /// again, and needs no write.
     ///
     /// # Errors
-    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: nothing is granted. A refused item is not an error, but is listed in the
-    /// permit.
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: nothing may be signed. A refused message is not an error, but is listed
+    /// in the `Permit`.
     pub fn permit(&mut self, request: Request) -> Result<Permit, Rejection> {
         self.require_open()?;
         // The loop updates the histories in memory before the disk has the records. After a panic, memory and disk would disagree. So mark
@@ -200,21 +205,22 @@ impl<S: Store> Ledger<S> {
         Ok(Permit::new(duty, granted, refused))
     }
 
-    /// Like `permit`, but only for messages that the ledger has already recorded, so that they can be signed again. Other items in
-    /// `request` are silently dropped. Nothing new is recorded.
+    /// Grants permission to sign again those messages in `request` that the slashing DB has already recorded. Unlike `permit`, this
+    /// silently drops all other messages, and records nothing new.
     ///
     /// # Errors
-    /// [`Rejection::LedgerClosed`].
+    /// [`Rejection::LedgerClosed`] if an earlier write failed and the slashing DB has not been reopened.
     pub fn permit_again(&mut self, mut request: Request) -> Result<Permit, Rejection> {
         let duty = request.duty;
         request.items.retain(|item| self.check_item(duty, item) == Ok(Novelty::Repeated));
         self.permit(request)
     }
 
-    /// Checks each item on its own, to see whether [`permit`](Ledger::permit) would grant it. Returns the results in the order of the
-    /// items. Ignores whether validators are slashed.
+    /// A dry run of [`permit`](Ledger::permit): checks whether the slashing DB would allow each attestation or block in `request` to be
+    /// signed. Each is checked on its own, and the results are in request order. Ignores whether validators are slashed.
     ///
-    /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.
+    /// Nothing is recorded or reserved, so a later call to `permit` may still refuse. If the DB was closed after a failed write, every
+    /// message is refused.
     pub fn check(&self, request: &Request) -> Vec<Result<(), Rejection>> {
         let check_item = |item: &Item| {
             self.require_open()?;
@@ -249,8 +255,8 @@ impl<S: Store> Ledger<S> {
         self.is_closed
     }
 
-    /// Raises each validator's floor to the given watermark, or to the validator's highest record if that is higher. This protects against
-    /// signatures that are missing from the ledger, for example after a lost disk. A floor is never lowered.
+    /// Raises each validator's lower bound for signing to the given epochs and slot, or to its highest recorded ones if those are higher.
+    /// This protects against signatures that are missing from the slashing DB, for example after a lost disk. A bound is never lowered.
     ///
     /// # Errors
     /// A validator is unknown, or the store fails now or has failed before.
@@ -268,8 +274,11 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Makes the ledger refuse to sign at or below the epochs and slot in `seen`, for each validator where they exceed the ledger's
-    /// records. Returns those validators. All changes are written in one commit. Unknown validators are ignored.
+    /// Catches the slashing DB up with `seen`, which gives the highest source epoch, target epoch and block slot that each validator is
+    /// known to have signed.
+    ///
+    /// Where `seen` exceeds a validator's records, raises its lower bound for signing to match, and returns that validator. All changes are
+    /// written in one commit. Unknown validators are ignored.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -281,19 +290,19 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Updates the ledger, in one durable commit, with signatures that another process has made with this node's key shares. `seen` has
-    /// that process's highest epochs and slots, as peers report them. Unknown validators are ignored.
+    /// Catches the slashing DB up with what another process, such as an earlier run of this node, has signed with the same key shares.
+    /// `seen` has that process's highest epochs and slots, as peers report them. Writes one durable commit, and ignores unknown validators.
     ///
-    /// Compares `seen` with the ledger's highest epochs and slots, leaving out this process's own records ([`Inherited`]). Returns two
-    /// groups of validators, in this order:
+    /// Compares `seen` with the DB's records from outside this process ([`Inherited`]), and returns two groups of validators, in this
+    /// order:
     ///
-    /// 1. *Certainly behind*: `seen` is higher than the ledger's values, and [`Behind::is_ledger_behind`] is true. From now on, the ledger
-    ///    refuses to sign at or below `seen`. It may already have permitted such messages, and the caller must stop using those permits.
-    /// 2. *Possibly behind*: the ledger's highest source epoch is more than one epoch below its highest target epoch. Nothing is written.
-    ///    The caller should check whether any peer reports a higher source.
+    /// 1. The DB was missing a signature ([`Behind::is_ledger_behind`]). It now refuses to sign at or below `seen`. The caller must discard
+    ///    any permission that it already has to sign such messages.
+    /// 2. The DB may be missing a source epoch, because its highest source is more than one epoch below its highest target. Nothing is
+    ///    written. The caller should check whether any peer reports a higher source.
     ///
-    /// The second case can arise when an earlier report raised only the target. The caller accepts a target from a single peer. It requires
-    /// f + 1 peers for a source, because a false source could block attestations for a long time.
+    /// An earlier call can leave such a gap, because the caller needs more peers to confirm a source than a target. A false source could
+    /// block attestations for a long time.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -327,26 +336,26 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which peers have seen signatures that are missing from the ledger.
+    /// Returns the validators for which peers have seen signatures that are missing from the slashing DB.
     ///
-    /// The comparison ignores what this process has signed, whereas [`behind`](Ledger::behind) includes it. Only the highest epochs and
-    /// slots are compared, so a recent record of this process would hide the fact that an older signature is missing.
+    /// Unlike [`behind`](Ledger::behind), this ignores what the node has signed since it started. Only the highest epochs and slots are
+    /// compared, so a new signature for epoch 11 would otherwise hide a missing one for epoch 10.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// Pairs each known validator's entry in `seen` with the ledger's highest epochs and slot. [`Behind::is_ledger_behind`] then says
-    /// whether the ledger lags.
+    /// Pairs two views of what was signed outside this process, such as before a restart: the peers' (`seen`) and the slashing DB's
+    /// ([`Inherited`]). Unknown validators are skipped. [`Behind::is_ledger_behind`] then says whether the DB is missing a signature.
     ///
-    /// `seen` describes what other processes, such as an earlier run of this node, have signed with the same key shares. So the ledger's
-    /// side leaves out this process's own records (see [`Inherited`]). Those newer records would hide a missing signature.
+    /// This process's own signatures are left out, because a newer record would hide a missing older one.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
     }
 
-    /// Returns the validators for which `seen` has a higher source, target or slot than the ledger.
+    /// Returns the validators for which `seen`, such as a peer's report of what this node has signed, has a higher source epoch, target
+    /// epoch or block slot than the slashing DB. Unknown validators are ignored.
     pub fn behind(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let mut behind = Vec::new();
         for &(key, watermark) in seen {
@@ -374,7 +383,7 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Returns the store.
+    /// Returns the storage backend that persists the slashing DB's records.
     pub fn store(&self) -> &S {
         &self.store
     }
@@ -384,8 +393,8 @@ impl<S: Store> Ledger<S> {
         self.store
     }
 
-    /// Checks one item against its duty, two time limits, and the validator's history. One limit is the last epoch in which the key shares
-    /// may sign (`handover`). The other is the current slot (`present`).
+    /// Checks whether the attestation or block in `item` may be signed. It must match `duty`, and must not conflict with the validator's
+    /// history. It must also lie neither after the key shares' expiry epoch nor too far ahead of the current slot, if those are set.
     fn check_item(&self, duty: DutyId, item: &Item) -> Result<Novelty, Rejection> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Rejection::UnknownValidator)?;
@@ -427,11 +436,12 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether `message`, a record from the ledger, was added by this process and may conflict with a signature of another process that has the
-/// same key shares. True if its target epoch or slot meets both conditions:
+/// Whether this process recorded `message`, and another process with the same key shares may have signed a conflicting one. True if the
+/// message's target epoch or slot meets both conditions:
 ///
-/// - It is above `inherited`, the highest that the ledger has from outside this process. So this process must have added it.
-/// - It is at or below `seen_by_peers`, the highest that the peers have seen the other process sign.
+/// - It is above `inherited`, the highest that the slashing DB has from outside this process. So this process must have recorded it.
+/// - It is at or below `seen_by_peers`, the highest that peers have seen the other process sign. So that process may have signed something
+///   else for the same epoch or slot.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

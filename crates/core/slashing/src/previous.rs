@@ -1,15 +1,15 @@
-//! An upper bound on what a node's earlier processes could have signed. The bound holds even if the ledger has lost their records
-//! (docs/decisions/0014).
+//! An upper bound on the slots and epochs that a node could have signed before it restarted. The bound holds even if the slashing DB has
+//! lost those records (docs/decisions/0014).
 
 use eth::{Epoch, Slot};
 
 use crate::{AttestationEpochs, Signable, Watermark};
 
 /// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
-/// ledger was lost or restored.
+/// slashing DB was lost or restored.
 ///
-/// If the node restarts during slot R, let S = R + 1, because a node can sign one slot ahead. Earlier blocks have a slot ≤ S. Earlier
-/// attestations have a target ≤ epoch(S) and a source < epoch(S).
+/// A node can sign at most one slot ahead, so the bound for blocks is the slot after the restart. Attestation targets are at most that
+/// slot's epoch, and sources are below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreviousSignatures {
     slot: Slot,
@@ -30,7 +30,7 @@ impl PreviousSignatures {
         self.slot
     }
 
-    /// Returns the last target epoch for which an earlier process can have signed an attestation.
+    /// Returns the highest target epoch for which this node could have signed an attestation before it restarted.
     pub fn last_target(&self) -> Epoch {
         Epoch(self.slot.0 / self.slots_per_epoch)
     }
@@ -54,12 +54,11 @@ impl PreviousSignatures {
         }
     }
 
-    /// Returns the lower bound for signing that the ledger should store when the current slot is `present`. The ledger refuses a target
-    /// epoch or slot at or below this bound.
+    /// Returns the lower bound for signing to store in the slashing DB in slot `present`. It rules out the target epochs and block slots
+    /// that the node may have signed before it restarted: up to [`last_target`](Self::last_target) and [`last_slot`](Self::last_slot).
     ///
-    /// The bound includes [`last_target`](Self::last_target) only once that epoch has ended, and [`last_slot`](Self::last_slot) only once
-    /// that slot has ended. Before then, the respective part is `None`. A stored bound is permanent, so it must not block a current duty
-    /// that may yet prove safe to sign. Meanwhile, the caller must check current duties with `allow`.
+    /// Each of the two limits is `None` until its epoch or slot has ended. A stored bound is permanent, and would block a current duty that
+    /// may yet prove safe to sign. Until then, the caller must check each duty with `PreviousSignatures::allow`.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Signable;
 
-/// An attestation or a block that a validator has signed or may have signed.
+/// An attestation or block in a validator's slashing protection history. Records are written before signing, so the message may never
+/// actually have been signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Record {
     /// The attestation's epochs or the block's slot.
@@ -26,7 +27,7 @@ pub struct AttestationEpochs {
     pub target: Epoch,
 }
 
-/// The highest epochs and slot that a validator has signed.
+/// The highest attestation source epoch, attestation target epoch and block slot that a validator has signed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Watermark {
     /// The highest source and the highest target, which may come from different attestations. `None` if no attestation is known.
@@ -35,7 +36,8 @@ pub struct Watermark {
     pub block: Option<Slot>,
 }
 
-/// The limit below which a validator signs nothing new. This floor is raised by pruning, by imports and by reports from peers.
+/// The lower bounds on the attestation epochs and block slot of any new message that a validator signs. They rise when old records are
+/// deleted, when a signing history is imported, and when peers report signatures that the slashing DB lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Floor {
     /// A new attestation needs a source of at least `vote.source`, and a target above `vote.target`. `None` means no limit.
@@ -52,25 +54,26 @@ impl From<Watermark> for Floor {
 }
 
 impl From<Floor> for Watermark {
-    /// Treats the floor as a watermark. Anything at or below the floor may have been signed.
+    /// Treats the lower bounds for signing as the highest epochs and slot signed, since anything at or below them may have been signed.
     fn from(Floor { vote, block }: Floor) -> Watermark {
         Watermark { vote, block }
     }
 }
 
-/// A validator whose records in this ledger are, or might be, behind the signatures that peers have seen.
+/// A validator for which the slashing DB is, or might be, missing signatures that peers have seen from this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator's public key.
     pub key: GroupKey,
-    /// The validator's watermark in the ledger.
+    /// The highest source epoch, target epoch and block slot that the slashing DB has for the validator.
     pub ledger: Watermark,
     /// The highest epochs and slot that peers have seen signed with this node's key share for the validator.
     pub seen: Watermark,
 }
 
 impl Behind {
-    /// Whether the ledger is certainly behind: peers have seen a higher source, target or slot for this validator than the ledger has.
+    /// Whether the slashing DB is certainly missing a signature. True if peers have seen this node sign a higher source epoch, target epoch
+    /// or block slot for the validator than the DB has recorded.
     pub fn is_ledger_behind(&self) -> bool {
         self.seen.exceeds(self.ledger)
     }
@@ -111,10 +114,11 @@ impl Watermark {
         is_at_or_below_watermark || is_source_earlier
     }
 
-    /// Keeps each of this watermark's source, target and slot unchanged if it is higher than in `other`, and clears it otherwise. A cleared
-    /// epoch becomes 0, and a cleared slot becomes `None`. If both epochs are cleared, `vote` becomes `None`.
-    ///
+    /// Returns the parts of `self` that are higher than in `other`, comparing the source epoch, target epoch and block slot separately.
     /// Used to remove already known signatures from a peer's report.
+    ///
+    /// An epoch that is not higher becomes 0, and a slot that is not higher becomes `None`. If neither epoch is higher, the `vote` field
+    /// that holds them becomes `None`.
     #[must_use]
     pub fn beyond(self, other: Watermark) -> Watermark {
         let epoch_if_higher = |ours: Epoch, theirs: Epoch| if ours > theirs { ours } else { Epoch(0) };
@@ -130,13 +134,14 @@ impl Watermark {
         Watermark { vote, block }
     }
 
-    /// Returns the later of the target epoch and the block's epoch, or epoch 0 for an empty watermark.
+    /// Returns the latest epoch in which anything was signed: the highest attestation target or the epoch of the highest block slot,
+    /// whichever is later. Returns epoch 0 if neither is set.
     pub(crate) fn epoch(self, slots_per_epoch: u64) -> Epoch {
         let block_epoch = self.block.map(|slot| Epoch(slot.0 / slots_per_epoch));
         self.vote.map(|vote| vote.target).max(block_epoch).unwrap_or_default()
     }
 
-    /// Returns the watermark of a single attestation or block.
+    /// Returns the watermark (the highest signed epochs and slot) of a validator that has signed only `what`.
     pub fn of(what: Signable) -> Watermark {
         match what {
             Signable::Attestation { source, target } => {

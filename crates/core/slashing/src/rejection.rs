@@ -65,7 +65,7 @@ pub enum Rejection {
         /// The target of the recorded attestation.
         earlier_target: Epoch,
     },
-    /// The source is lower than the validator's floor (EIP-3076 condition 4).
+    /// The attestation's source epoch is below the lowest one that the slashing DB allows for this validator (EIP-3076 condition 4).
     #[error("source epoch {source_epoch} is below the validator's minimum source epoch {floor}")]
     SourceBelowFloor {
         /// The source epoch of the rejected attestation.
@@ -119,7 +119,8 @@ pub enum Rejection {
     /// The validator is slashed on the chain.
     #[error("the validator has been slashed, so this node no longer signs for it")]
     ValidatorSlashed,
-    /// The store could not make the records durable; nothing is granted and the ledger is closed.
+    /// The records could not be written to disk, so nothing in the request may be signed. The slashing DB rejects all further requests
+    /// until it is reopened.
     #[error("failed to write to the slashing DB, so nothing was signed: {cause}")]
     StoreFailed {
         /// The store's error message.

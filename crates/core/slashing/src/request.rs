@@ -1,4 +1,4 @@
-//! The types with which a caller requests the ledger's permission to sign attestations or a block.
+//! The types with which a caller requests the slashing protection database's permission to sign attestations or a block.
 
 use cluster::GroupKey;
 use eth::{Epoch, Root, Slot};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The two kinds of duty whose signatures can be slashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// Attestations of a slot.
+    /// The duty to attest in a slot.
     Attestation,
     /// The block of a slot.
     Block,

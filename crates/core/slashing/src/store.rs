@@ -43,15 +43,17 @@ pub trait Store {
 pub struct Contents {
     /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
-    /// Every validator with its floor, the limit below which it signs nothing new.
+    /// Every validator with its lower bound for signing: the attestation epochs and block slot below which it signs nothing new.
     pub validators: Vec<(GroupKey, Floor)>,
-    /// Every record, in commit order.
+    /// Every recorded attestation and block with its validator, in the order in which they were written to the store.
     pub records: Vec<(GroupKey, Record)>,
     /// The last epoch in which this node's key shares may sign, before new shares take over. `None` if the shares have no expiry.
     pub handover: Option<Handover>,
 }
 
-/// The changes of one commit. A floor in the batch replaces the validator's stored floor. The new floor is never lower than the stored one.
+/// The changes that one commit writes to the slashing protection database.
+///
+/// Each entry in `floors` overwrites a validator's stored lower bound for signing. The caller never passes a bound below the stored one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// The validators to add. They start with an empty history.
@@ -59,9 +61,9 @@ pub struct Batch {
     /// New lower bounds on the attestation epochs and block slot that a validator may sign. Only for validators that are already
     /// registered.
     pub floors: Vec<(GroupKey, Floor)>,
-    /// New records for validators that are already registered.
+    /// The attestations and blocks to add to the validators' signing histories. Only for validators that are already in the database.
     pub records: Vec<(GroupKey, Record)>,
-    /// Sets or removes the epoch after which the ledger refuses to sign. `None` leaves that epoch as it is.
+    /// Sets or removes the key shares' expiry epoch, after which the slashing DB refuses all signing. `None` leaves that epoch as it is.
     pub handover: Option<HandoverChange>,
 }
 

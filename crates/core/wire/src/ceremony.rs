@@ -42,7 +42,8 @@ pub struct Codec {
 /// subject [`Subject::PerValidator`] are all kept, because each may be for a different validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// A broadcast announcement on this topic, or an endorsement of one.
+    /// The message carries a value that an operator broadcasts to all others in the key ceremony, or a peer's signature that endorses such
+    /// a value. The `Topic` says which value it is, such as the operator's FROST commitments.
     Topic(Topic),
     /// The sender's partial signatures over the given `SignedObject`: the deposits of one amount, the builder registrations, or the lock
     /// hash.
@@ -60,10 +61,12 @@ pub enum Subject {
 pub struct OutgoingMessage {
     /// The recipient.
     pub to: PeerIndex,
-    /// The kind of the message.
+    /// The message's type, which determines the libp2p protocol that it is sent on.
     pub channel: Channel,
-    /// What the message carries, such as secret shares or a broadcast on one topic. The message replaces an earlier one with the same peer,
-    /// channel and subject, unless the subject is `Subject::PerValidator`.
+    /// What the message is about, such as secret shares or a broadcast on one topic.
+    ///
+    /// Sending the message cancels the delivery of an earlier one with the same `to`, `channel` and `subject`. The exception is
+    /// `Subject::PerValidator`: those messages may be for different validators, so all are delivered.
     pub subject: Subject,
     /// The encoded message. On [`Channel::Shares`] it contains secrets.
     pub bytes: Zeroizing<Vec<u8>>,
@@ -83,8 +86,10 @@ impl Codec {
         Codec { me, participants, shares, definition_hash, session, charon_version }
     }
 
-    /// Decodes a message into an input for the ceremony. A request without a request id, such as one from a journal, gets an id that no
-    /// peer waits for, so its response is dropped.
+    /// Decodes a peer's message into an input for the key ceremony's state machine.
+    ///
+    /// A request that is replayed from disk after a restart has no `request_id`. It gets a placeholder ID, and the response to it is
+    /// dropped.
     ///
     /// # Errors
     /// The reason for rejecting the message. The sender is at fault.
@@ -105,7 +110,8 @@ impl Codec {
         Ok(Input::Pedersen { from, message })
     }
 
-    /// Encodes this node's announcement.
+    /// Encodes a message that this node broadcasts to all participants in the key ceremony, and computes the digest that they sign to
+    /// confirm its content.
     pub fn encode(&self, content: &Announcement) -> EncodedAnnouncement {
         let topic = content.topic();
         let (id, type_url) = content::names(topic);
@@ -142,10 +148,11 @@ impl Codec {
         Some(OutgoingMessage { to, channel, subject, bytes })
     }
 
-    /// Returns what an encoded ceremony message carries, such as secret shares or a broadcast on one topic. Decodes only as much as
+    /// Returns what an encoded key ceremony message is about, such as secret shares or a broadcast on one topic. Decodes only as much as
     /// necessary.
     ///
-    /// A message replaces an earlier one with the same peer, channel and subject, unless the subject is `Subject::PerValidator`.
+    /// Message queues use the result to keep only the newest message per peer, message type (`channel`) and subject. For
+    /// `Subject::PerValidator` they keep all messages, because each may be for a different validator.
     pub fn subject(channel: Channel, bytes: &[u8]) -> Subject {
         match channel {
             Channel::Endorse | Channel::Endorsement | Channel::Announcement => {

@@ -24,13 +24,14 @@ pub fn peer_info(bytes: &[u8]) {
     assert_eq!(PeerInfo::decode(&info.encode()), Ok(info));
 }
 
-/// Decodes priorities, encodes them and decodes them again.
+/// Fuzzes the decoder for a peer's lists of supported versions, protocols and block types. Asserts that anything it accepts is unchanged
+/// after encoding and decoding it again.
 pub fn priorities(bytes: &[u8]) {
     let Ok(decoded) = priorities::read(bytes) else { return };
     assert_eq!(priorities::read(&priorities::encode_priorities(&decoded)), Ok(decoded));
 }
 
-/// Decodes registrations, and asserts that re-encoding them yields the same bytes.
+/// Decodes an SSZ list of signed validator registrations for builders, and asserts that re-encoding it yields the same bytes.
 pub fn registrations(bytes: &[u8]) {
     let Ok(decoded) = registrations::decode(bytes) else { return };
     assert_eq!(registrations::encode(&decoded), bytes);
@@ -162,7 +163,7 @@ pub struct RawMessage {
     pub round: i64,
     /// The last round in which the sender prepared a value.
     pub prepared_round: i64,
-    /// The hash of the value.
+    /// The hash of the consensus value, such as a duty's data, that this message proposes or votes for.
     pub value_hash: Vec<u8>,
     /// The hash of the last value that the sender prepared.
     pub prepared_value_hash: Vec<u8>,

@@ -14,7 +14,7 @@ pub enum Reject {
     /// The bytes are not a valid protobuf encoding of the expected message.
     #[error("invalid protobuf: {0}")]
     Protobuf(String),
-    /// A required field is missing. It must be present even if it is empty.
+    /// The named protobuf field is required, but absent. A field that is present but empty does not count as absent.
     #[error("field {0} is missing")]
     Missing(&'static str),
     /// The message is not deterministically encoded, or has unknown fields, so its hash would be ambiguous.
@@ -38,7 +38,8 @@ pub enum Reject {
     /// This version does not support this type of message for this kind of duty.
     #[error("messages of {0} duties are not supported here")]
     UnsupportedDuty(DutyKind),
-    /// The round is below 1, or the prepared round is below 0.
+    /// A QBFT consensus message has a round below 1, or a negative prepared round. A prepared round of 0 is valid, and means that the
+    /// sender has not prepared a value.
     #[error("round {round} or prepared round {prepared_round} is out of range")]
     Round {
         /// The round in the message.
@@ -55,7 +56,7 @@ pub enum Reject {
     /// A justification belongs to a different consensus instance.
     #[error("a justification is for a different duty")]
     ForeignJustification,
-    /// A value has an unknown type URL.
+    /// A `google.protobuf.Any` field, such as a consensus value, has an unexpected type URL. The string is that URL, truncated.
     #[error("unknown value type {0:?}")]
     ValueType(String),
     /// The message refers to a value by its hash, but does not contain that value.
@@ -67,7 +68,8 @@ pub enum Reject {
     /// A message in Phalanx's own peer protocol (the fast protocol) has an unknown type, such as one from a later version.
     #[error("unknown fast protocol message type {0}")]
     FrameType(u8),
-    /// A key prefix in a partial signature bundle matches no validator in this node's lock, or matches more than one.
+    /// A batch of partial signatures identifies each validator by the first bytes of its public key. One such prefix matches no validator
+    /// in this node's cluster lock, or matches more than one.
     #[error("the validator is not in this node's cluster lock")]
     UnknownValidator,
     /// A message's set of per-validator values or partial signatures has no entries.
@@ -97,18 +99,20 @@ pub enum Reject {
     /// A validator's list of sync committee contributions is empty, too large, or not sorted by subcommittee.
     #[error("there is no contribution, or they are not ordered by subcommittee")]
     Contributions,
-    /// A ceremony announcement has an unknown topic, or a type that does not match its topic.
+    /// A broadcast in a key ceremony has an unknown message ID, or its protobuf type does not match that ID.
     #[error("unknown announcement {0:?}")]
     Announcement(String),
     /// The message belongs to another ceremony.
     #[error("it belongs to the key ceremony of a different cluster definition")]
     OtherCeremony,
-    /// A ceremony message is addressed to a different share, or claims a different sender.
+    /// A key ceremony message names the wrong operator as its recipient or sender.
     #[error("it is for share or peer {found}, not {expected}")]
     Addressee {
-        /// The share or peer number in the message.
+        /// The recipient or sender that the rejected message names. A recipient is given as a share number (from 1), and a sender as a peer
+        /// position (from 0).
         found: u32,
-        /// The share or peer number that was expected.
+        /// The number that the message should have given: its actual recipient's share number (0 for a broadcast), or its actual sender's
+        /// peer position.
         expected: u32,
     },
     /// A ceremony's signature set has an unknown value in its `slot` field. Ceremonies reuse that field as a tag for what was signed: the
@@ -118,7 +122,8 @@ pub enum Reject {
     /// The share index is not the sender's.
     #[error("{0}")]
     Sender(#[from] BindFault),
-    /// A priority message claims to be from a node that is not its sender, or not in the cluster.
+    /// A peer's ranked lists of supported versions, protocols and block types claim to be from a node that is not their sender, or not in
+    /// the cluster.
     #[error("the preferences are for a different node")]
     PeerIdentity,
     /// A peer's ranked lists of supported versions, protocols and block types are invalid, for example too long or with duplicates.
@@ -127,7 +132,7 @@ pub enum Reject {
     /// A timestamp is missing or out of range.
     #[error("the time {0} is missing or out of range")]
     Time(&'static str),
-    /// The commit hash is neither 7 hex digits nor `unknown`.
+    /// The Git commit hash that a peer reports for its software is neither 7 lower-case hex digits nor `unknown`.
     #[error("the git hash is neither 7 hex digits nor unknown")]
     GitHash,
 }

@@ -11,13 +11,13 @@ use qbft::PeerIndex;
 #[derive(Clone, Debug)]
 pub struct ShareMap<P>(BTreeMap<P, ShareIndex>);
 
-/// The reason why a share index could not be bound to a peer.
+/// Why a peer could not be matched with a key share index, either when building a `ShareMap` or when checking a message's sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindFault {
     /// One of the participating peers has no valid key share index, so all its partial signatures would be lost.
     #[error("a participant has no share index")]
     MissingShare,
-    /// The sender is not a participant.
+    /// The sender is not one of the peers in the cluster or key ceremony.
     #[error("the sender is not a participant")]
     UnknownPeer,
     /// The share index in the message belongs to someone other than the sender.
@@ -29,10 +29,11 @@ pub enum BindFault {
 }
 
 impl<P: Ord + Copy> ShareMap<P> {
-    /// Builds the map by looking up each of `peers` in `numbers`. Other entries of `numbers` are ignored.
+    /// Builds the map from each of `peers` to the index of its key share. `numbers` gives each peer's share index, counted from 1. Its
+    /// entries for other peers are ignored.
     ///
     /// # Errors
-    /// [`BindFault::MissingShare`] if a peer has no share number from 1 to 255.
+    /// [`BindFault::MissingShare`] if a peer is missing from `numbers`, or its share index is not in the range 1 to 255.
     pub fn new(
         peers: impl IntoIterator<Item = P>,
         numbers: &BTreeMap<P, i64>,
@@ -65,7 +66,8 @@ impl ShareMap<PeerIndex> {
         ShareMap::by_number((0..u8::MAX).take(peers).map(PeerIndex))
     }
 
-    /// Builds the map for operators whose indices may have gaps. Each share index is the operator's index plus one.
+    /// Maps each of `peers` to its key share index, which is its operator index plus one. The operator indices need not be consecutive, for
+    /// example if some operators do not take part in a key ceremony.
     pub fn by_number(peers: impl IntoIterator<Item = PeerIndex>) -> ShareMap<PeerIndex> {
         let share = |peer: PeerIndex| Some((peer, ShareIndex::new(peer.0.checked_add(1)?)?));
         ShareMap(peers.into_iter().filter_map(share).collect())

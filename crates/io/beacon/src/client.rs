@@ -99,7 +99,8 @@ pub struct Client {
     only: Option<usize>,
     /// The time after which responses are useless, if [`until`](Client::until) has set one.
     deadline: Option<tokio::time::Instant>,
-    /// The callback that was set with [`observing_publications`](Client::observing_publications).
+    /// A callback that gets each endpoint's result when a block or a payload is published. Set with
+    /// [`observing_publications`](Client::observing_publications).
     publication_observer: Option<PublicationObserver>,
 }
 
@@ -108,7 +109,8 @@ pub(crate) struct Inner {
     endpoints: Vec<Arc<Endpoint>>,
     /// The genesis that every endpoint must have: the known chain's, or else that of the first endpoint to respond.
     genesis: RwLock<Option<Genesis>>,
-    /// The chain configuration that every endpoint must match. Only forks that are scheduled after the current epoch may differ.
+    /// The chain configuration that endpoints are checked against, or `None` until `Client::follow` sets it. An endpoint must have the same
+    /// constants, and the same forks up to the current epoch.
     followed: RwLock<Option<Spec>>,
     metrics: ClientMetrics,
     ranking: watch::Sender<Ranking>,

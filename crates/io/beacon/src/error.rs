@@ -33,7 +33,7 @@ pub enum Error {
     },
     /// The path of a forwarded request would leave the endpoint's base path.
     BadPath {
-        /// The path, shortened.
+        /// The path and query of the rejected request, truncated to 128 characters.
         path: String,
     },
     /// No endpoint returned a valid response.
@@ -148,8 +148,8 @@ pub enum Problem {
     /// The response is valid, but the caller hopes for a better one, so other endpoints are tried first. An example is a block header that
     /// is still optimistic.
     SecondBest,
-    /// This endpoint accepted a message for broadcast, but it is lower-ranked or lagging, and might not propagate the message. No preferred
-    /// endpoint has the message, so this does not count as success.
+    /// This endpoint accepted a submission, but might not gossip it, because it is only a low-ranked fallback or lacks the chain head. None
+    /// of the better endpoints accepted the submission, so it counts as failed.
     AcceptedInReserve,
     /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,
@@ -205,8 +205,8 @@ impl Error {
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
-    /// Whether only lower-ranked or lagging endpoints accepted a message for broadcast. They might not propagate it, so this counts as
-    /// success only once there is no time left to retry.
+    /// Whether a submission was accepted only by last-resort endpoints, or by ones that lack the chain head. They might not gossip it. So
+    /// the caller should retry, and treat this error as success only when no time is left.
     pub fn is_accepted_in_reserve(&self) -> bool {
         let has_accepted = |failure: &EndpointFailure| failure.problem == Problem::AcceptedInReserve;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(has_accepted))
@@ -226,8 +226,9 @@ impl Error {
 }
 
 impl Problem {
-    /// Returns the delay before retrying the endpoint: the caller's `own` backoff, or a longer `Retry-After` as far as the time `left`
-    /// allows.
+    /// Returns the delay before retrying the endpoint: the longer of the caller's backoff (`own`) and the endpoint's `Retry-After`, which
+    /// is capped at 30 seconds. `left` is the time until the caller's deadline. If `Retry-After` would use up all of that time, half of
+    /// `left` is used in its place.
     pub fn retry_delay(&self, own: Duration, left: Duration) -> Duration {
         retry::with_retry_after(own, self.retry_after(), left)
     }
@@ -257,7 +258,7 @@ impl Problem {
             && !matches!(self, Problem::Status { code: 401 | 403 | 408 | 429, .. })
     }
 
-    /// Whether the endpoint responds, but its head is stale or soon will be.
+    /// Whether the beacon node responds, but is not keeping up with the chain: it is syncing, or its execution client is offline.
     pub(crate) fn is_behind(&self) -> bool {
         matches!(self, Problem::Syncing { .. } | Problem::NoExecution)
     }

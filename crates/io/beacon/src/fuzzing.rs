@@ -17,7 +17,8 @@ pub struct Canned {
     pub headers: Vec<(&'static str, String)>,
     /// The response body.
     pub body: Bytes,
-    /// Whether genesis requests get a valid response instead of this canned one, so that the client accepts the endpoint.
+    /// If true, genesis requests get a valid genesis instead of `body`, so that the endpoint passes the client's network check. If false,
+    /// they get `body` like every other request.
     pub is_known: bool,
 }
 
@@ -50,7 +51,8 @@ pub(crate) fn response(call: &Call) -> Option<Result<ApiResponse, Problem>> {
     Some(Ok(ApiResponse { status, headers, body }))
 }
 
-/// Parses a stream of events that arrives in two pieces, encodes the events and parses them again.
+/// Checks that server-sent events are unchanged after being encoded and parsed again. The events are parsed from `bytes`, which is fed to
+/// the parser in two chunks, split at offset `cut`.
 pub fn events(bytes: &[u8], cut: usize) {
     let (front, back) = bytes.split_at(cut.min(bytes.len()));
     let Ok(events) = read_events(&[front, back]) else { return };

@@ -35,7 +35,8 @@ const TABLES: &str = "
 /// An input of the ceremony, or the seed of its randomness. Wiped from memory when dropped.
 pub type Entry = Zeroizing<Vec<u8>>;
 
-/// An open journal. Only one process can have it open.
+/// An encrypted file that records a node's inputs during a key ceremony, so that the node can resume after a crash. Only one process can
+/// have it open.
 pub struct CeremonyJournal {
     path: PathBuf,
     connection: Connection,

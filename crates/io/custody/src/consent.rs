@@ -25,7 +25,8 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Returns consent to sign `exits` again with the new key share. An exit is covered only if the old key share has validly signed it.
+    /// Carries the operator's approval of `exits` over to a new key share after resharing. An exit counts as approved only if it has a
+    /// valid signature from the old key share; the others are left out.
     ///
     /// `lock` is the old cluster lock, and `share` is the old share's number.
     pub fn signed_before(

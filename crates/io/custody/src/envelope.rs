@@ -20,12 +20,13 @@ impl EnvelopeKey {
         Identity::generate().to_string().expose_secret().to_owned().into()
     }
 
-    /// Parses the content of a key's secret file.
+    /// Parses a secret key in the `age` text format, as `EnvelopeKey::generate` returns it. Returns `None` if the text is invalid.
     pub fn parse(content: &str) -> Option<EnvelopeKey> {
         content.trim().parse().ok().map(EnvelopeKey)
     }
 
-    /// Returns the public key to which other operators encrypt their partial signatures for this key's owner.
+    /// Returns the public key that belongs to this secret key. Other operators encrypt their partial exit signatures to it, so that only
+    /// the holder of `self` can assemble the signed exits.
     pub fn recipient(&self) -> String {
         self.0.to_public().to_string()
     }

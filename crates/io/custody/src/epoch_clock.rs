@@ -17,7 +17,7 @@ pub struct EpochClock {
 }
 
 impl EpochClock {
-    /// The clock of a chain whose configuration is known.
+    /// Creates a clock from the genesis time, slot duration and epoch length in `spec`.
     pub fn of(spec: &Spec) -> EpochClock {
         EpochClock {
             genesis_time: spec.genesis.genesis_time,

@@ -36,7 +36,7 @@ pub enum Error {
         /// The ledger's path.
         path: PathBuf,
     },
-    /// The file is not a ledger.
+    /// The file is not a Phalanx slashing protection database (a ledger).
     NotALedger {
         /// The path of the file that was expected to be a ledger.
         path: PathBuf,
@@ -83,16 +83,17 @@ pub enum Error {
     ForeignLock {
         /// The ledger's path.
         path: PathBuf,
-        /// The hash of the cluster lock that last used the ledger.
+        /// The hash of the cluster lock that the slashing protection database was last used with.
         recorded: Root,
     },
-    /// The ledger belongs to an old cluster lock, whose key shares have an expiry epoch. The new lock's key shares need their own ledger.
+    /// The slashing protection database belongs to an old cluster lock, and refuses to sign after the last epoch of that lock's key shares.
+    /// That limit would also stop the new lock's key shares, so they need their own database.
     OtherShares {
-        /// The ledger's path.
+        /// The path of the slashing protection database that belongs to the old key shares.
         path: PathBuf,
         /// The hash of the cluster lock that the ledger belongs to.
         lock: Root,
-        /// The last epoch in which the key shares of `lock`, the old cluster lock, may sign.
+        /// The epoch after which the old key shares expire. The database refuses to sign in any later epoch.
         last: Epoch,
     },
     /// The ledger's disk failed.
@@ -122,7 +123,7 @@ pub enum Error {
     Password {
         /// The password file.
         path: PathBuf,
-        /// The decoding error.
+        /// Why the password file's bytes could not be decoded as text.
         why: cluster::text::NotText,
     },
     /// A password file is implausibly long.
@@ -146,12 +147,12 @@ pub enum Error {
     },
     /// A directory has no keystores.
     NoKeystores {
-        /// The directory.
+        /// The directory in which no keystores were found.
         directory: PathBuf,
     },
     /// A directory is too large to be searched for keystores.
     ManyFiles {
-        /// The directory.
+        /// The directory that has too many files to search for keystores.
         directory: PathBuf,
         /// The maximum number of files to search.
         most: usize,
@@ -165,7 +166,7 @@ pub enum Error {
     },
     /// A keystore belongs to another cluster.
     ForeignKeystore {
-        /// The keystore.
+        /// The path of the keystore whose key is not one of this cluster's key shares.
         path: PathBuf,
     },
     /// A command needs a key share that is neither in the keystores nor at the remote signers.
@@ -176,7 +177,7 @@ pub enum Error {
         others: usize,
         /// The keystore directories and signers that were searched.
         places: String,
-        /// The first few errors that occurred during the search.
+        /// The first few errors that occurred while searching the keystores and remote signers for the key shares.
         causes: Vec<String>,
     },
     /// A signing command selected no validators.
@@ -200,7 +201,7 @@ pub enum Error {
     NotSigned(#[from] SignerError),
     /// According to the cluster lock, this key share does not belong to this node.
     UnknownShare {
-        /// The secret's public key.
+        /// The public key of the key share that does not belong to this node.
         share_key: ShareKey,
     },
     /// A secret is a validator's whole key instead of a key share.
@@ -222,11 +223,11 @@ pub enum Error {
         /// What is wrong with the file's content.
         why: Box<Error>,
     },
-    /// A ceremony's journal cannot be used.
+    /// A key ceremony's journal, the file from which the ceremony resumes after a restart, cannot be used.
     Journal {
-        /// The journal.
+        /// The path of the key ceremony's journal, the file from which the ceremony resumes after a crash.
         path: PathBuf,
-        /// Why the journal cannot be used.
+        /// Why the key ceremony's journal (its crash recovery file) cannot be used.
         what: Explanation,
     },
     /// A file could not be read or written.

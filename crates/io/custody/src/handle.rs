@@ -18,7 +18,8 @@ use crate::signer_error::SignerError;
 
 type Transport = dyn Fn(Request) -> BoxFuture<'static, Option<Response>> + Send + Sync;
 
-/// A handle that sends requests to a node's [`Custody`](crate::Custody), which checks every request. Clones share the connection.
+/// A handle for sending requests to [`Custody`](crate::Custody), which owns the node's key shares and slashing protection database.
+/// `Custody` does not trust the caller, and checks for itself that a message is safe to sign. Clones share the connection.
 #[derive(Clone)]
 pub struct CustodyHandle {
     pub(crate) transport: Arc<Transport>,
@@ -37,8 +38,8 @@ impl CustodyHandle {
 
     /// Signs messages for validator duties, and returns one result per message.
     ///
-    /// A block or an attestation is signed only if the ledger has recorded it on disk. Messages that need the operator's consent are
-    /// refused.
+    /// A block or an attestation is signed only if the slashing DB has recorded it on disk. Exits, validator registrations and deposits are
+    /// refused, because they need the operator's approval.
     pub async fn sign(&self, messages: Vec<(GroupKey, Message)>) -> Vec<Result<OwnSignature, SignerError>> {
         // Every result starts as `NoShare`, and stays so unless a step below overwrites it.
         let mut results: Vec<_> =
@@ -87,7 +88,8 @@ impl CustodyHandle {
         results
     }
 
-    /// Returns the ledger's current verdict on each item of the request, without recording anything.
+    /// Checks whether the slashing protection database would currently allow each block or attestation in `request` to be signed. Records
+    /// nothing.
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Rejection>> {
         let item_count = request.items.len();
         match (self.transport)(Request::Check(request)).await {
@@ -96,11 +98,13 @@ impl CustodyHandle {
         }
     }
 
-    /// Has the ledger check and record a request, and returns the ledger's permit.
+    /// Has the slashing DB check the blocks or attestations in `request`, and record the safe ones. The returned `Permit` lists those that
+    /// may be signed.
     ///
     /// # Errors
-    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an
-    /// error, but is listed in [`Permit::refused`].
+    ///
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing may be signed. A refused block or
+    /// attestation is not an error, but is listed in [`Permit::refused`].
     pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Rejection> {
         match (self.transport)(Request::Permit(request)).await {
             Some(Response::Permit(permit)) => permit,
@@ -108,8 +112,9 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns a permit to sign the requested blocks and attestations, without writing to the slashing protection database (the ledger).
-    /// The permit covers only messages that are already recorded on disk, by an earlier call to `CustodyHandle::permit`.
+    /// Returns the slashing DB's permission (a permit) to sign the requested blocks and attestations. This is the second of two steps:
+    /// `CustodyHandle::permit` first records the messages on disk. This call writes nothing, and refuses any message that has not been
+    /// recorded.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
@@ -134,12 +139,13 @@ impl CustodyHandle {
         (self.transport)(Request::Expire(last)).await;
     }
 
-    /// Updates the ledger with the signatures that peers have seen from this node. Returns the validators for which the ledger was behind.
+    /// Updates the slashing DB with what peers have seen this node sign. Returns the validators for which the database was out of date.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. The ledger first caps these values at one epoch in the future. From
-    /// then on, it refuses anything below the capped values.
+    /// `seen` holds each validator's highest signed epochs and slot, which become its lower bound for signing. They are first capped at one
+    /// epoch from now, so that a false report cannot stop a validator permanently.
     ///
     /// # Errors
+    ///
     /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed.
     pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Rejection> {
         match (self.transport)(Request::FastForward(seen)).await {
@@ -168,8 +174,9 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map key is the signing root, plus a flag that is true for the blocks and attestations that slashing protection can approve. The flag
-/// keeps a `Signed::BlockRoot` apart from the full block. Both have the same signing root, but a `BlockRoot` must never be signed.
+/// The map key is the signing root, plus a flag that is true for attestations and full blocks. The flag keeps a full block apart from its
+/// bare root (`Signed::BlockRoot`), which has the same signing root. A bare root must never be signed, because slashing protection cannot
+/// verify its slot.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

@@ -1,5 +1,6 @@
-//! The handover from old key shares to new shares (docs/decisions/0013). This module executes the commands that a ceremony sends to the
-//! ledger of the old shares. It also builds the initial signing history of the new shares.
+//! The handover from old key shares to new ones (docs/decisions/0013). So that the two never sign in the same epoch, a key ceremony sets an
+//! expiry epoch in the old shares' slashing protection database. This module executes the commands that query, set and remove that expiry.
+//! It also builds the initial signing history of the new shares.
 //!
 //! Every command is idempotent, because a caller that gets no reply has to retry.
 
@@ -15,13 +16,16 @@ use crate::epoch_clock::EpochClock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// Confirm that the key shares have no expiry epoch yet, which shows that no earlier ceremony has set out to replace them.
+    /// Confirm that no earlier key ceremony has begun to replace the key shares. Such a ceremony would have stored the last epoch in which
+    /// they may sign.
     Unchanged,
-    /// Report the latest epoch in which the old shares may have signed.
+    /// Report the latest epoch in which the key shares that are being replaced may have signed. The result is never before the current
+    /// epoch.
     SignedUpTo,
-    /// Promise to sign nothing after this epoch.
+    /// Make the slashing protection database refuse all blocks and attestations after this epoch, so that new key shares can safely take
+    /// over.
     Promise(Epoch),
-    /// Undo [`Command::Promise`], so that the key shares have no last epoch any more.
+    /// Undo [`Command::Promise`]: remove the epoch after which the slashing protection database refuses to sign.
     Release,
 }
 
@@ -29,12 +33,13 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
-    /// The old shares have signed nothing after this epoch.
+    /// The key shares that are being replaced have signed no block or attestation after this epoch.
     SignedUpTo(Epoch),
-    /// The command has succeeded, and any change is on disk.
+    /// The command has succeeded, and any change is on disk. This is the reply to commands that return no value, such as setting or
+    /// removing the last epoch in which the key shares may sign.
     Done,
-    /// [`Command::Promise`] has failed, because the shares have already signed after the requested last epoch. The field is the latest
-    /// epoch in which they have signed.
+    /// [`Command::Promise`] could not make the key shares expire after the requested epoch, because they have already signed in a later
+    /// one. The field is the latest epoch in which they have signed.
     Late(Epoch),
     /// The command was refused, for this reason.
     Refused(String),
@@ -74,12 +79,12 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The key shares' expiry, the last epoch in which they
+/// Like [`execute`], but for use once the cluster lock is proven to be replaced. The old key shares' expiry, the last epoch in which they
 /// may sign, is then permanent. Two commands differ:
 ///
-/// - `Release` normally removes the expiry. Here it reports success but changes nothing.
-/// - `Promise(last)` sets the expiry to `last`, or replies `Late` if the shares have already signed in a later epoch. Normally that check
-///   is skipped if the expiry is already `last` or earlier. Here it always runs.
+/// - A request to remove the expiry (`Release`) reports success, but changes nothing.
+/// - A request to set it (`Promise`) fails with `Late` if the shares have signed after the requested epoch, even if that expiry or an
+///   earlier one is already stored.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -94,10 +99,10 @@ pub(crate) fn execute_after_expiry<S: Store>(
     }
 }
 
-/// Refuses if the key shares already have an expiry epoch in the ledger. A ceremony calls this before it sets the expiry, so an existing
-/// one must come from another ceremony.
+/// Checks that no other key ceremony has begun to replace the key shares. Such a ceremony leaves a *promise* in the slashing DB: the last
+/// epoch in which the shares may sign. Replies `Refused` if there is one, and `Done` otherwise.
 ///
-/// Two ceremonies for the same cluster lock would make two sets of new shares with separate ledgers, which could sign conflicting messages.
+/// Two ceremonies would make two sets of new shares, each with its own slashing DB, which could sign conflicting messages.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
@@ -105,7 +110,7 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// Builds the rejection for a ledger that has already promised to sign nothing after epoch `last`.
+/// Builds the reply that rejects a cluster change, because an earlier change has already set these key shares to expire after epoch `last`.
 fn already_promised(last: Epoch) -> Reply {
     Reply::Refused(format!(
         "the cluster has already been changed, and these key shares expire after epoch {last}. Apply your change to the new cluster \

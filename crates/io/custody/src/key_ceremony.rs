@@ -10,7 +10,8 @@ use zeroize::Zeroizing;
 
 use crate::{CeremonyJournal, Entry, Error, NodeShares, Passphrase};
 
-/// A key ceremony and its journal. The journal's first entry is the ceremony's random seed.
+/// This node's state in a key ceremony, in which the operators jointly generate key shares. It includes the journal, an on-disk log of
+/// inputs from which the ceremony resumes after a crash. The journal's first entry is the ceremony's random seed.
 pub struct KeyCeremony {
     ceremony: Ceremony,
     journal: CeremonyJournal,
@@ -74,7 +75,8 @@ impl KeyCeremony {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.resume(produced));
     }
 
-    /// Runs `work` on the ceremony, and moves any new key shares from its outputs into `self.new_shares`.
+    /// Runs `work` on the ceremony, and appends its outputs to `out`. Any new key shares are first moved from the outputs into
+    /// `self.new_shares`, so that code outside this crate never sees the secret keys.
     fn run_and_withhold_shares(
         &mut self,
         out: &mut Vec<Output>,

@@ -27,7 +27,8 @@ pub struct Keyring {
     whole_keys: BTreeSet<GroupKey>,
 }
 
-/// A partial signature that a keyring has made, with the curve points computed along the way. No field is secret.
+/// A partial signature made with one of this node's key shares. The signature and the hashed signing root are also kept as BLS curve
+/// points, so that they need not be recomputed when partial signatures are combined. No field is secret.
 #[derive(Debug)]
 pub struct OwnSignature {
     /// The validator that the signature is for.
@@ -128,10 +129,11 @@ impl Keyring {
         keyring
     }
 
-    /// Converts `permit` into a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys.
+    /// Converts the slashing DB's permission to sign (`permit`) into the [`SigningPermit`] that signers require. The result covers only
+    /// validator keys that are not split into shares, which only test networks use.
     ///
-    /// A `SigningPermit` normally proves that the ledger has written the messages to disk. This method skips that proof. It would protect
-    /// nothing, because the holder of a whole key can sign without a permit.
+    /// Unlike the normal conversion, this does not check that the slashing DB has the messages on disk. That would add no safety, because
+    /// whoever holds an unsplit key can sign anyway.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

@@ -1,8 +1,8 @@
-//! The ledger's file: an SQLite database for one process, with one sync for each commit.
+//! The file of the slashing protection database (the *ledger*): an SQLite database for one process, with one disk sync for each commit.
 //!
-//! Permits must survive a power loss, so a commit returns only after the write-ahead log is synced (`journal_mode=WAL`,
-//! `synchronous=FULL`). Opening fails unless the file is intact and is this node's ledger. An empty ledger is created only on explicit
-//! request.
+//! The record of a message must survive a power loss once the message may be signed. So a commit returns only after the write-ahead log is
+//! synced (`journal_mode=WAL`, `synchronous=FULL`). Opening fails unless the file is intact and belongs to this node. An empty database is
+//! created only on explicit request.
 
 mod access;
 mod digest;
@@ -33,7 +33,8 @@ use crate::Error;
 pub struct Owner {
     /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
-    /// The hash of the node's cluster lock. The signing history stays valid when the lock changes.
+    /// The hash of the node's cluster lock. The database stores it to detect that the lock has changed. Such a change alone does not
+    /// invalidate the signing history.
     pub lock_hash: Root,
     /// The validators in the cluster lock.
     pub validators: Vec<GroupKey>,
@@ -70,13 +71,17 @@ impl SqliteStore {
         open::create(path, owner)
     }
 
-    /// Opens the existing ledger of `owner`, and adds the owner's validators that are not in the file yet. The ledger may come from another
-    /// lock of the same cluster, unless it has an expiry epoch: a last epoch in which that lock's key shares may sign.
+    /// Opens an existing slashing protection database for the network and cluster that `owner` describes. Adds any of `owner.validators`
+    /// that are not in the file yet.
+    ///
+    /// The file may have been used with another cluster lock of the same cluster, unless that lock's key shares are set to expire.
     ///
     /// # Errors
+    ///
     /// - The file is missing. To start without history, use [`create`](SqliteStore::create).
-    /// - The file is not an intact ledger, or belongs to another network, cluster or release.
-    /// - The ledger belongs to another cluster lock and has an expiry epoch ([`Error::OtherShares`]).
+    /// - The file is not an intact slashing protection database, or belongs to another network, cluster or release.
+    /// - The file belongs to another cluster lock, and stores a last epoch in which that lock's key shares may sign
+    ///   ([`Error::OtherShares`]).
     /// - Another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
@@ -94,10 +99,11 @@ impl SqliteStore {
         }
     }
 
-    /// Opens a ledger to export or show it, without checking its owner. The disk may be mounted read-only.
+    /// Opens a slashing protection database to export or show it, without checking which network and cluster it belongs to. The disk may be
+    /// mounted read-only.
     ///
     /// # Errors
-    /// The errors of [`open`](SqliteStore::open), except for those about the owner.
+    /// The errors of [`open`](SqliteStore::open), except for those about the wrong network, cluster or cluster lock.
     pub fn open_unowned(path: &Path) -> Result<SqliteStore, Error> {
         open::open(path, None)
     }
@@ -135,7 +141,8 @@ impl SqliteStore {
         self.lock_hash
     }
 
-    /// Validators that were added when the ledger was opened. They start without history.
+    /// Returns the validators from the cluster lock that were not in the database file, and so were added when it was opened. They start
+    /// without a signing history.
     pub fn added(&self) -> &[GroupKey] {
         &self.added
     }
@@ -171,7 +178,7 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Runs `change` and stores the updated digest in the same transaction.
+    /// Runs `change` and stores the updated checksum of all rows (`ledger.digest`) in the same transaction.
     fn transact(
         &mut self,
         change: impl FnOnce(&Connection, &mut State<'_>) -> rusqlite::Result<()>,
@@ -194,7 +201,8 @@ impl Store for SqliteStore {
         }
     }
 
-    /// Writes the batch's new validators, lower signing bounds (floors), signing records and handover change in one transaction.
+    /// Writes the batch in one transaction: new validators, lower bounds for signing, records of signed messages, and any change to the key
+    /// shares' expiry epoch.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError> {
         // The write makes the cached contents outdated.
         self.contents = None;
@@ -209,7 +217,8 @@ impl Store for SqliteStore {
         })
     }
 
-    /// Stores the validators' new lower bounds (*floors*), and deletes the records below those bounds.
+    /// Stores each validator's new lower bounds for signing (its `Floor`), and deletes the records of signed blocks and attestations below
+    /// those bounds.
     fn compact(&mut self, floors: &[(GroupKey, Floor)]) -> Result<(), StoreError> {
         // The write makes the cached contents outdated.
         self.contents = None;

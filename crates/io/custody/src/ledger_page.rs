@@ -1,4 +1,5 @@
-//! Exports the ledger's signing histories in pages. Paging keeps an export from delaying the permits of a running node.
+//! Exports the signing histories in the slashing protection database in pages. A running node needs the database before it signs a block or
+//! an attestation, so one long read would delay its duties.
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root};
@@ -7,7 +8,7 @@ use slashing::{
     AttestationEpochs, Handover, Ledger, SignedAttestation, SignedBlock, Store, ValidatorHistory, Watermark,
 };
 
-/// The number of validators per page.
+/// The maximum number of validators in one page of an export of the slashing protection database.
 const VALIDATORS: usize = 100;
 
 /// How much of each validator's history is read. The variants' names are sent over the control socket, so they must not change.
@@ -26,17 +27,20 @@ pub enum Detail {
 pub struct PageRequest {
     /// The last validator of the previous page, or `None` for the first page.
     pub after: Option<PublicKeyBytes>,
-    /// How much of each history the page should include.
+    /// How much of each validator's signing history to return: all records, or only the highest epochs and slot.
     pub detail: Detail,
 }
 
-/// One page of a paginated read of the ledger (the slashing protection database). It holds the signing histories of a range of validators,
-/// and the ledger's network. If the node's key shares are being replaced, it also holds the last epoch in which they may sign.
+/// One page of an export of the slashing protection database. It holds the signing histories of a range of validators, and the database's
+/// network.
+///
+/// If new key shares are to replace the node's current ones, the page also holds the epoch after which the current ones expire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The genesis validators root, which identifies the ledger's network.
     pub genesis_validators_root: Root,
-    /// The last epoch in which the key shares may sign, and the number of slots per epoch. `None` if the shares have no last epoch.
+    /// If new key shares are replacing this node's current ones, the last epoch in which the current shares may sign, and the number of
+    /// slots per epoch. Otherwise `None`.
     handover: Option<(Epoch, u64)>,
     /// The histories, sorted by public key. The list is empty if the requested page lies beyond the last validator.
     pub histories: Vec<ValidatorHistory>,
@@ -56,8 +60,8 @@ impl Page {
         }
     }
 
-    /// Returns the last epoch in which this node's key shares may sign before new shares take over, or `None` if the exported ledger has no
-    /// such expiry.
+    /// Returns the last epoch in which this node's key shares may sign before new shares take over. Returns `None` if the slashing
+    /// protection database that this page was read from stores no such epoch.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

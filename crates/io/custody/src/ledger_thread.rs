@@ -93,11 +93,14 @@ struct LedgerThread<S: Store, F> {
     /// The last epoch in which the key shares may sign, if a key ceremony has set one so that new shares can take over. This limit is
     /// provisional, and can be removed if the change is abandoned.
     promised_handover: Option<Handover>,
-    /// The last epoch in which the key shares may sign, once the node has proof that the cluster has moved on to a new cluster lock. This
-    /// limit is permanent, unlike the one that a key ceremony sets in `promised_handover`.
+    /// The last epoch in which this node's key shares may sign, set once the cluster is known to have moved to a new cluster lock. It can
+    /// never be removed, unlike the provisional last epoch in `promised_handover`.
     expiry: Option<Handover>,
-    /// The validators for which the ledger was missing signatures that this node has made. Such gaps show up when the ledger is compared
-    /// with the peers' records, or is reopened. The next `fast_forward` returns these validators and empties the list.
+    /// The validators for which the slashing protection database was missing signatures that this node has made, and which have not been
+    /// reported to the caller yet. The next `fast_forward` call returns and clears them.
+    ///
+    /// Such a gap is found when a peer reports a signature that the database lacks, or when the file is reopened and turns out to be an
+    /// older copy.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -186,8 +189,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Requests a permit from the ledger. Remembers each validator's highest permitted epochs and slot, in case the ledger has to be
-    /// reopened.
+    /// Asks the slashing protection database for permission to sign. Also keeps each validator's highest permitted epochs and slot in
+    /// memory. They are written back if the database is reopened after a failure, in case it has lost records.
     fn permit(&mut self, request: Request) -> Result<Permit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // The ledger forgets the slashed validators when it is reopened, so set them every time.
@@ -199,21 +202,22 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns a signing permit for the blocks and attestations in `request`. The permit covers only messages that the ledger has already
-    /// recorded, and excludes slashed validators. Writes nothing to the ledger.
+    /// Returns permission to sign the blocks and attestations in `request` that an earlier request has recorded in the slashing DB. This
+    /// method records nothing itself, so it leaves out unrecorded messages. It also leaves out slashed validators.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
         S::permit_to_sign(ledger, request)
     }
 
-    /// Updates the ledger with what peers have seen this node sign. `seen` holds each validator's highest signed epochs and slot, which are
-    /// first capped at one epoch in the future.
+    /// Updates the slashing DB with what peers have seen this node sign. `seen` holds each validator's highest signed epochs and slot,
+    /// which are first capped at one epoch in the future.
     ///
-    /// Returns the validators for which the ledger was certainly or possibly behind:
+    /// Returns the validators for which either of these holds:
     ///
-    /// - Certainly: `seen` is higher than the ledger's records. From now on, the ledger refuses to sign at or below `seen`.
-    /// - Possibly: the stored source epoch is more than one epoch below the target, so it may be too low.
+    /// - The DB was missing a signature, because `seen` is higher than its records. It now refuses to sign at or below `seen`.
+    /// - The DB may be missing a source epoch, because its highest source is more than one epoch below its highest target. The caller
+    ///   should check whether any peer has seen a higher source.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -239,10 +243,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(std::mem::take(&mut self.unreported))
     }
 
-    /// Executes a key ceremony's command. A command queries the ledger, or sets or removes the last epoch in which this node's current key
-    /// shares may sign.
+    /// Executes a command from a key ceremony that is replacing this node's key shares. The command queries the slashing protection
+    /// database, or sets or removes the shares' expiry: the last epoch in which they may sign.
     ///
-    /// Once `Self::expire` has recorded that the cluster lock was replaced, no command can remove that limit.
+    /// Once the cluster has moved to a new cluster lock (see `Self::expire`), no command can remove the expiry.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // `expiry` is set once there is proof that the cluster lock was replaced. From then on, the last signing epoch is permanent, and no
@@ -256,8 +260,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(reply)
     }
 
-    /// Permanently expires this node's key shares after epoch `requested`, because their cluster lock has been replaced. A later call can
-    /// only lower that epoch.
+    /// Permanently stops this node's key shares from signing blocks and attestations after epoch `requested`. Called once the cluster has
+    /// moved to a new cluster lock. A later call can only lower that epoch.
+    ///
+    /// `present` only supplies the number of slots per epoch.
     fn expire(&mut self, requested: Epoch, present: Present) {
         let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
         // The ledger stores an expiry as a `Handover`.
@@ -289,7 +295,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Reopens the ledger's file, and restores the state that is kept in memory, such as the inherited watermarks.
+    /// Reopens the slashing DB's file, and writes back the highest signed epochs and slots that this thread remembers, in case the file has
+    /// lost them. The reopened DB also keeps treating this process's signatures separately from those made before it started.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
         // `inherited` is what the ledger held when this process started. The rollback check needs that state. The reopened ledger would
@@ -299,13 +306,13 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         self.restore(continued)
     }
 
-    /// Repairs a reopened ledger, because its file may have been replaced by an older copy.
+    /// Repairs a reopened slashing protection database, because its file may have been replaced by an older copy.
     ///
-    /// This thread remembers the highest epochs and slot that each validator has signed, and writes them back to the ledger. It also writes
-    /// back the last epoch in which the shares may sign. Two fields can hold such an epoch:
+    /// Writes back the highest epochs and slot that each validator has signed, which this thread remembers. Also writes back the last epoch
+    /// in which the key shares may sign, if there is one. Two fields can hold such an epoch:
     ///
-    /// - `expiry` comes from a proof that the cluster lock was replaced, and is permanent.
-    /// - `promised_handover` comes from a ceremony, which may still withdraw it.
+    /// - `expiry` is permanent, because the cluster has moved to a new cluster lock.
+    /// - `promised_handover` is provisional, because the key ceremony that set it may still be abandoned.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
@@ -351,8 +358,9 @@ fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     Watermark { vote: mark.vote.map(cap_epochs), block: mark.block.map(|slot| slot.min(limits.last_slot())) }
 }
 
-/// Merges `newer` into `list`. Both list validators whose ledger records are behind what peers have seen signed. If a validator is in both,
-/// only its entry from `newer` is kept.
+/// Merges `newer` into `list`. If a validator is in both, only its entry from `newer` is kept.
+///
+/// Each entry is a validator for which peers have seen signatures from this node that may be missing from its slashing protection database.
 fn insert_or_replace(list: &mut Vec<Behind>, newer: Vec<Behind>) {
     let is_superseded = |earlier: &Behind| newer.iter().any(|behind| behind.key == earlier.key);
     list.retain(|earlier| !is_superseded(earlier));

@@ -8,7 +8,7 @@ use eth::PublicKeyBytes;
 
 use crate::{Error, Keyring, KeystoreDirectory};
 
-/// A node's key shares in memory.
+/// A node's decrypted key shares, behind a wrapper that has no signing methods. So code that holds it cannot bypass slashing protection.
 #[derive(Debug)]
 pub struct NodeKeyring(Arc<Keyring>);
 

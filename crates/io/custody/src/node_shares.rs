@@ -32,13 +32,15 @@ impl From<Vec<SecretKey>> for NodeShares {
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {
-    /// Generates a recovery key. Returns its public key, and the content of its secret file.
+    /// Generates a *recovery key*: a key pair for encrypting the copies of this node's key shares that peers store. Returns the public key,
+    /// and the secret key as the bytes to write to a file.
     pub fn new_recovery_key() -> (String, Zeroizing<Vec<u8>>) {
         let identity = Identity::generate();
         (identity.to_public().to_string(), identity.to_string().expose_secret().as_bytes().to_vec().into())
     }
 
-    /// Parses the file that holds the recovery secret. If the content is damaged, the result holds no key, and so decrypts nothing.
+    /// Parses the file that holds a backup's secret recovery key, which decrypts copies of the node's newer key shares. If the content is
+    /// damaged, the result holds no key, and so decrypts nothing.
     pub fn parse(content: &[u8]) -> RecoverySecret {
         RecoverySecret(std::str::from_utf8(content).ok().and_then(|text| text.trim().parse().ok()))
     }
@@ -85,8 +87,8 @@ impl NodeShares {
         Plan::change(RunningCluster { lock, shares: self.0, network, key }, change, compatibility)
     }
 
-    /// Appends `appendix` to the key shares, and encrypts the result to the public recovery keys in `recipients`. Returns `None` if no
-    /// recipient is valid.
+    /// Encrypts the key shares for backup, so that the secret key of any public key in `recipients` can decrypt them. `appendix` is extra
+    /// JSON data, such as the peers' addresses, that is encrypted along with them. Returns `None` if no recipient is valid.
     pub fn seal_for(&self, recipients: &[&str], appendix: &[u8]) -> Option<Vec<u8>> {
         let encrypt = || {
             let parsed: Vec<Recipient> = recipients.iter().flat_map(|text| text.parse()).collect();
@@ -99,11 +101,11 @@ impl NodeShares {
         encrypt().ok()
     }
 
-    /// Reverses [`NodeShares::seal_for`]. The plaintext is `share_count` shares, and then a JSON appendix. Returns the shares and the
-    /// parsed appendix.
+    /// Decrypts `sealed`, the output of [`NodeShares::seal_for`], with `secret`. The plaintext must be `share_count` key shares followed by
+    /// a JSON value. Returns the shares and that value, or `None` if decryption or parsing fails.
     ///
-    /// If `share_count` is too low, the remaining key shares are read as part of the appendix. The appendix is then invalid JSON, so the
-    /// call fails and never exposes those shares.
+    /// If `share_count` is too low, the remaining key shares are read as the start of the JSON. That makes it invalid, so the call fails
+    /// and never exposes those shares.
     pub fn unseal<T: serde::de::DeserializeOwned>(
         sealed: &[u8],
         secret: &RecoverySecret,

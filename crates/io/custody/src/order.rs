@@ -109,11 +109,11 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns the `Item` that represents this message in the slashing protection database (the ledger). Only attestations and full blocks
-    /// have one. Such a message is signed only if a permit from the ledger lists its `Item`.
+    /// Returns this message in the form that the slashing DB checks: its public key, signing root, and slot or epochs. Only attestations
+    /// and full blocks have this form, and they are signed only if the slashing DB approves it.
     ///
-    /// Returns `None` for a [`Signed::BlockRoot`], because the slot cannot be checked without the block. A block root is therefore never
-    /// signed: it requires a permit like a full block, but no permit can list it.
+    /// Returns `None` for all other messages. That includes a [`Signed::BlockRoot`], because a block's slot cannot be checked from its root
+    /// alone. A bare block root still needs approval, so it is never signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -129,7 +129,8 @@ impl OrderedMessage {
 /// One message for a key share to sign. The variants cover every kind of message that a key share ever signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// What a running node signs: a message for a duty, or a voluntary exit. Despite its name, [`Signed`] holds no signature.
+    /// What a running node signs: a message for a duty, or a voluntary exit. [`Signed`] is the data to be signed, and contains no
+    /// signature.
     Duty(Signed),
     /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
     /// root.
@@ -140,22 +141,25 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// The error for a message that lacks a required authorization: the ledger's permit or the operator's consent.
+/// The error for a message that may be signed only after an extra step: a slashing protection check, or the operator's approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NeedsAuthorization {
-    /// The message is a block or an attestation, and needs a permit of the ledger.
+    /// The message is a block or an attestation, so the slashing DB must check and record it first.
     #[error("blocks and attestations can only be signed after a slashing protection check")]
     Permit,
-    /// The message is an exit, a registration or a deposit, and needs the operator's consent.
+    /// The message to sign is a voluntary exit, a validator registration or a deposit. The operator must first confirm it with a command on
+    /// this machine.
     #[error("exits, registrations and deposits can only be signed with the operator's consent")]
     Consent,
 }
 
 impl SigningOrder {
-    /// Builds a request to sign messages that need neither a permit nor the operator's consent.
+    /// Builds a request to sign messages that need neither a slashing protection check nor the operator's approval, such as RANDAO reveals.
+    /// `until` is the deadline for signing.
     ///
     /// # Errors
-    /// A message needs a permit or the operator's consent.
+    ///
+    /// A message is a block, an attestation, an exit, a validator registration or a deposit.
     pub fn unslashable(
         messages: impl IntoIterator<Item = (GroupKey, Message)>,
         spec: &Spec,
@@ -208,11 +212,11 @@ impl SigningOrder {
         }
     }
 
-    /// Creates a signing order with the `messages` that the permit grants, and drops the other messages.
+    /// Builds a request to sign those `messages` that the slashing DB has approved in `permit`, and drops the others.
     ///
-    /// The ledger cannot check a signing root against the epochs or slot that the caller states. A dishonest caller could therefore get a
-    /// permit for a slashable message by stating harmless epochs. So this function compares each message with its grant: the root must
-    /// match, and so must the epochs or slot.
+    /// The slashing DB sees only a signing root and the epochs or slot that its caller claims. A dishonest caller could get a slashable
+    /// message approved by claiming harmless epochs. So a message is kept only if both its root and its real epochs or slot match what was
+    /// approved.
     pub fn permitted(permit: SigningPermit, messages: Vec<OrderedMessage>, until: Instant) -> SigningOrder {
         let mut granted: BTreeMap<GroupKey, Item> =
             permit.granted().iter().map(|item| (item.key, *item)).collect();
@@ -233,7 +237,8 @@ impl SigningOrder {
         &self.messages
     }
 
-    /// The messages as plain data, for a signer that checks them itself.
+    /// Returns each message with its validator, dropping the signing roots and the deadline. This is for a signer that computes the roots
+    /// and consults the slashing DB itself, as `CustodyHandle::sign` does.
     pub fn into_messages(self) -> Vec<(GroupKey, Message)> {
         self.messages.into_iter().map(|ordered| (ordered.key, ordered.message)).collect()
     }

@@ -80,7 +80,8 @@ impl Custody {
         self.handle.clone()
     }
 
-    /// Handles a request from an untrusted caller. Returns `None` if the ledger is closed.
+    /// Handles a `CustodyHandle`'s request to sign messages or to use the slashing DB. The sender may be another process, and is not
+    /// trusted. Returns `None` if the slashing DB is closed.
     pub async fn respond(&self, request: Request) -> Option<Response> {
         self.state.clone().respond(request).await
     }
@@ -99,7 +100,7 @@ impl Custody {
         self.state.request(|response| Message::Page(request, response)).await.ok_or(Rejection::LedgerClosed)
     }
 
-    /// Waits until the ledger's thread has ended.
+    /// Waits until the thread that owns the slashing protection database has exited.
     pub async fn ended(&self) {
         self.state.requests.closed().await;
     }
@@ -170,8 +171,8 @@ impl SharedState {
         tokio::task::spawn_blocking(sign_all).await.ok()
     }
 
-    /// Returns the blocks and attestations in `wanted` that the ledger has recorded on disk. Each entry of `wanted` holds a message, the
-    /// message's signing root, and the validators to sign with.
+    /// Returns the blocks and attestations in `wanted` that may be signed: the slashing DB has already recorded them on disk, and still
+    /// allows them. Each entry of `wanted` holds a message, its signing root, and the validators to sign with.
     async fn recorded_items(&self, wanted: &[(ReducedMessage, Root, Vec<GroupKey>)]) -> Granted {
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
         for (message, signing_root, keys) in wanted {

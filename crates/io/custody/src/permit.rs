@@ -1,5 +1,6 @@
-//! Nothing is signed without a [`SigningPermit`]. To sign with key shares, that permit must come from a ledger on disk. A plain [`Permit`]
-//! is not enough, because it may come from an in-memory ledger.
+//! Signing a block or an attestation requires a [`SigningPermit`]. For key shares, it shows that the slashing protection database has
+//! recorded the message on disk. The database's ordinary approval, a [`Permit`], is not enough, because it may come from an in-memory
+//! database that loses its records at a restart.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Rejection, Request, Store};
@@ -26,13 +27,14 @@ pub struct SigningPermit {
 }
 
 impl SigningPermit {
-    /// Converts a permit from the ledger. Keeps a validator's grants only if `may_sign` returns true for that validator.
+    /// Turns the slashing DB's verdicts, `permit`, into the permission that a signer requires. An approved message is kept only if
+    /// `may_sign` returns true for its validator. This lets a DB that does not write to disk withhold permission. All rejections are kept.
     pub(crate) fn new(permit: &Permit, may_sign: impl Fn(&GroupKey) -> bool) -> SigningPermit {
         let granted = permit.granted().iter().filter(|item| may_sign(&item.key)).copied().collect();
         SigningPermit { granted, refused: permit.refused().to_vec() }
     }
 
-    /// The items that may be signed, in the order of the request.
+    /// The attestations or blocks that may be signed, in the order in which the caller requested permission for them.
     pub fn granted(&self) -> &[Item] {
         &self.granted
     }
@@ -45,8 +47,8 @@ impl SigningPermit {
 
 /// A storage backend for a node's ledger. Each backend decides whether its records are durable enough to allow signing.
 pub trait LedgerStore: Store + Sized {
-    /// Returns a signing permit for the blocks and attestations in `request`, but only for those already recorded on disk. Records nothing
-    /// new.
+    /// Returns permission to sign those blocks and attestations in `request` that the slashing protection database has already recorded on
+    /// disk. This method records nothing, so call `Ledger::permit` first to check and record them.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`].

@@ -27,7 +27,8 @@ pub enum Request {
     Compact,
 }
 
-/// The response to a [`Request`].
+/// The response to a [`Request`], from the component that holds the node's key shares and slashing protection database. The methods of
+/// `CustodyHandle` document the variants.
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Response {
@@ -47,7 +48,7 @@ pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Rejection)>);
 /// and never has to parse a block.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum ReducedMessage {
-    /// An attestation.
+    /// The data that an attester signs. It is small, so it is sent in full.
     Attestation(AttestationData),
     /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
@@ -56,13 +57,12 @@ pub enum ReducedMessage {
     Other(DomainType, Epoch, Root),
 }
 
-/// The signatures that one or more validators made for the same message. The request gave that message as a [`ReducedMessage`], with only
-/// the fields that determine its signing root.
+/// The result of signing one message (a [`ReducedMessage`]) with the key shares of one or more validators.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
     /// The signing root hashed to the curve, if anything was signed.
     pub hashed: Option<Point>,
-    /// One result for each validator.
+    /// For each requested validator, its partial signature as a BLS curve point, or the reason why it did not sign.
     pub each: Vec<Result<Point, Denial>>,
 }
 
@@ -76,8 +76,8 @@ pub enum Denial {
     NotPermitted,
 }
 
-/// A signature or a hashed message, as a curve point. It is sent uncompressed, because decompressing a busy slot's points would take
-/// milliseconds.
+/// A BLS G2 point: either a signature, or a message hashed to the curve. The process that holds the key shares sends it to the node
+/// uncompressed, because decompressing a busy slot's points would take milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Point(pub Signature);
 
@@ -126,7 +126,8 @@ impl ReducedMessage {
         eth::signing_root(root, spec.domain(purpose, epoch))
     }
 
-    /// For a block or an attestation, returns the duty and the entry that the ledger must have recorded. Returns `None` for other messages.
+    /// For a block or an attestation, returns its duty and its slot or epochs. The slashing protection database must have recorded these
+    /// before the message may be signed. Returns `None` for other messages.
     pub(crate) fn ledger_entry(&self) -> Option<(DutyId, Signable)> {
         match *self {
             ReducedMessage::Attestation(AttestationData { slot, source, target, .. }) => Some((

@@ -13,7 +13,7 @@ use crate::{Error, Keyring, KeystoreDirectory, LoadedKeystore, NodeShares, Passp
 /// A directory with keystores of key shares.
 #[derive(Clone, Copy, Debug)]
 pub struct ShareDirectory<'a> {
-    /// The directory.
+    /// The path of the directory that is searched for keystores.
     pub path: &'a Path,
     /// The passphrase for the keystores that have no password of their own.
     pub passphrase: Option<&'a Passphrase>,
@@ -29,7 +29,7 @@ pub struct SecretShare {
     pub validator: GroupKey,
     /// The share's number.
     pub index: ShareIndex,
-    /// The secret.
+    /// The key share's decrypted BLS secret key.
     pub secret: SecretKey,
 }
 

@@ -12,8 +12,8 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// The message is a block or an attestation that the ledger has not recorded. Or it is an exit, a registration or a deposit, which
-    /// needs the operator's consent.
+    /// The message needs an approval that it does not have. A block or an attestation must first be recorded in the slashing protection
+    /// database. An exit, a builder registration or a deposit needs the operator's consent, and is signed separately.
     NotPermitted {
         /// The validator.
         key: GroupKey,
@@ -48,7 +48,7 @@ pub enum SignerError {
     WholeKey {
         /// The signer's URL.
         signer: String,
-        /// The validator.
+        /// The validator whose full private key the remote signer holds.
         key: GroupKey,
     },
     /// The remote signer's own slashing protection rejected the message (412).
@@ -94,7 +94,8 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// This Phalanx release has no remote signing request for this message type. The operator has to update Phalanx, not the signer.
+    /// This Phalanx release cannot build a remote signing request for this message type. The operator has to update Phalanx, not the
+    /// signer.
     NoRequest {
         /// The signer's URL.
         signer: String,

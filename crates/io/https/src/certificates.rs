@@ -151,7 +151,8 @@ impl Roots {
     }
 }
 
-/// Verifies the certificates of servers.
+/// Verifies TLS server certificates with WebPKI, with two additions. A server may present a CA certificate as its own, if exactly that
+/// certificate is trusted. And if `reload` is set, a failed check is repeated with reloaded root certificates.
 #[derive(Debug)]
 struct Servers {
     roots: Roots,

@@ -38,7 +38,7 @@ pub struct Resolver {
 
 struct Host {
     last_good: Option<Vec<SocketAddr>>,
-    /// Whether the last completed lookup was slow or failed.
+    /// The outcome of the last completed DNS lookup: whether it was slow, and whether it failed. `None` until the first lookup completes.
     health: Option<Health>,
     running: Option<Lookup>,
     used_at: Instant,

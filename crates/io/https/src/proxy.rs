@@ -55,7 +55,8 @@ pub fn describe() -> Option<String> {
     })
 }
 
-/// Describes a connection failure, and adds the proxy status if that may be the cause. The text never contains the URL.
+/// Describes a connection failure. If HTTP proxy settings may be the cause, adds whether a proxy is in use or ignored. The text never
+/// contains the URL.
 pub fn connection_failure(error: &reqwest::Error) -> String {
     let is_loopback = |url: &Url| {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);

@@ -36,11 +36,13 @@ impl Retrier {
 }
 
 impl RetriedRequest<'_> {
-    /// Awaits the `main` attempt, and sends hedged requests when the policy calls for them. Each attempt needs its own timeout.
+    /// Awaits the `main` attempt, and returns the first successful result. While `main` is slow, calls `hedge` to send parallel copies of
+    /// the request, as the retry policy allows. Each attempt needs its own timeout.
     ///
     /// # Errors
-    /// Returns only the main attempt's error. The endpoint may have rejected that attempt as a duplicate of a hedge that arrived first.
-    /// `may_concern_duplicate` identifies such errors, and for those the pending hedges are awaited before failing.
+    ///
+    /// Returns the error of `main`, never that of a copy. But the server may have rejected `main` only because a copy arrived first. So if
+    /// `may_concern_duplicate` is true for the error, the pending copies are awaited, and the call succeeds if one of them does.
     pub async fn send<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,
@@ -85,7 +87,8 @@ impl RetriedRequest<'_> {
         }
     }
 
-    /// Records the success of an attempt that did not go through [`RetriedRequest::send`].
+    /// Records that the endpoint has responded, which updates its latency estimate and retry budget. [`RetriedRequest::send`] does this
+    /// automatically, so call this only if you send the attempts yourself.
     pub fn note_response(&self) {
         self.retrier.rule.lock().note_response(self.id, Try::Main, self.now());
     }

@@ -19,7 +19,8 @@ const BUNDLES: [&str; 4] = [
 /// Minimum interval between reloads of the root certificates, which any server with a bad certificate can trigger.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The certificates and bundle paths that were cached before entering the sandbox. Unset in other processes.
+/// The root certificates and the paths of the CA bundle files, as cached by `keep_system_certificates` before the process enters its
+/// sandbox. Unset in a process that never calls that function.
 static KEPT: OnceLock<Kept> = OnceLock::new();
 
 static RELOADED: Mutex<Option<(Instant, Vec<CertificateDer<'static>>)>> = Mutex::new(None);

@@ -142,7 +142,8 @@ pub fn is_public_ip(ip: IpAddr) -> bool {
     }
 }
 
-/// Returns true for Teredo, 6to4 and other ranges reserved for protocols. Teredo and 6to4 addresses embed the home's IPv4 address.
+/// Returns true for `2001::/23` (IETF protocol assignments, including Teredo) and `2002::/16` (6to4). Teredo and 6to4 addresses embed the
+/// public IPv4 address of the machine's network.
 fn is_of_protocol(ip: Ipv6Addr) -> bool {
     matches!(ip.segments(), [0x2001, 0..0x200, ..] | [0x2002, ..])
 }

@@ -21,8 +21,8 @@ pub(crate) struct AddressBook {
     /// Peers for which a learned address led to a node with the wrong peer ID. Their next TCP dial uses only their configured addresses, so
     /// that wrong addresses cannot keep them unreachable.
     doubted: BTreeSet<PeerIndex>,
-    /// Addresses that are not dialled for a while, because they lead to the wrong process with the peer's ID, such as a key ceremony
-    /// instead of a node.
+    /// Addresses that are not dialled for a while, because the wrong program responded there. For example, an operator's key ceremony
+    /// process has the same libp2p peer ID as their node, but cannot stand in for it.
     avoided: Vec<(PeerIndex, Multiaddr, Instant)>,
 }
 
@@ -103,8 +103,8 @@ impl AddressBook {
         self.avoided.retain(|(of, ..)| *of != peer);
     }
 
-    /// Stops dialling `address` until `until`. Used if the address leads to the wrong process with the peer's ID, such as a key ceremony
-    /// instead of a node.
+    /// Stops dialling `peer` at `address` until `until`. Used when something other than the peer's node responds there, such as a different
+    /// node, or a key ceremony that the same operator is running.
     pub(crate) fn avoid(&mut self, peer: PeerIndex, address: &Multiaddr, until: Instant) {
         self.avoided.push((peer, without_identity(address), until));
     }

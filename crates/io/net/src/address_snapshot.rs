@@ -24,20 +24,21 @@ pub struct AddressSnapshot {
 pub struct PeerAddresses {
     /// The peer's announced and observed addresses, excluding loopback.
     pub learned: Vec<Multiaddr>,
-    /// The routes (direct or relayed) of the connections to the peer that have no overdue ping.
+    /// The routes (direct or relayed) of the working connections to the peer. A connection is left out while the peer is late in responding
+    /// to a ping on it.
     pub ways: BTreeSet<Way>,
-    /// An address at which this node has dialled the peer, if the peer offers libp2p's circuit relay service. A node outside the cluster
-    /// can try it too, but may not be able to reach it.
+    /// An address at which this peer can serve as a libp2p circuit relay, so that a node outside the cluster can connect through it. `None`
+    /// unless the peer offers relaying and this node has dialled it successfully. An outside node may still be unable to reach the address.
     pub rendezvous_point: Option<RendezvousPoint>,
 }
 
 /// An address at which this node has successfully dialled a peer that acts as a relay.
 #[derive(Clone, Debug)]
 pub struct RendezvousPoint {
-    /// The address, with the peer's identity.
+    /// The relaying peer's multiaddr, ending in `/p2p/` and its peer ID.
     pub address: Multiaddr,
-    /// True if `address` is known to be reachable without hole punching. The only proof is a successful TCP dial from a newly allocated
-    /// local port, rather than from this node's listen port.
+    /// True if `address` is known to be reachable without hole punching, because a TCP dial from a newly allocated local port succeeded. A
+    /// dial from this node's listen port proves nothing, because hole punching uses that port too.
     pub is_open: bool,
     /// True if the address is a host name or a public IP address.
     pub is_public: bool,

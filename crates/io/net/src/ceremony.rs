@@ -34,7 +34,7 @@ use crate::config::HostConfig;
 
 pub use host::Host;
 
-/// The configuration of a key ceremony's host.
+/// The configuration of this node's libp2p networking for a key ceremony.
 pub struct Config {
     /// The node's key, addresses and peers. Only the ceremony's participants are listed. So the peer indices may have gaps if the ceremony
     /// changes a running cluster and some operators do not take part.
@@ -65,14 +65,14 @@ pub enum Event {
     Joined(PeerIndex),
     /// A peer disconnected, possibly only briefly.
     Left(PeerIndex),
-    /// A peer's ceremony step has changed since its previous report.
+    /// A peer is now at a different step of the key ceremony than it last reported.
     Reached {
-        /// The peer that reported the step.
+        /// The peer whose progress in the key ceremony has changed.
         peer: PeerIndex,
         /// The step of the key ceremony that the peer has reached. It may be lower than before if the peer has restarted.
         step: u64,
     },
-    /// A message for the ceremony.
+    /// A key ceremony message from a peer, such as its secret shares for this node. It has not been decoded yet.
     Message(IncomingMessage),
     /// A peer aborted the ceremony.
     GaveUp {
@@ -83,7 +83,7 @@ pub enum Event {
     },
     /// A peer is connected, but is in a different ceremony or in none. This node keeps retrying.
     Refused {
-        /// The peer that is not in this node's ceremony.
+        /// The peer. It is listed as a participant, but is running a different key ceremony or none.
         peer: PeerIndex,
         /// Why the peer is not in this node's ceremony, as reported by the peer or determined by this node.
         why: String,

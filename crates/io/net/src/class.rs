@@ -6,26 +6,28 @@ use wire::phalanx::registrations;
 
 use crate::limits::Limits;
 
-/// A message class. Each has its own protocol and, per peer, its own queues, so no class waits for another.
+/// A kind of message between cluster nodes, such as consensus messages or partial signatures. Each class has its own libp2p protocol and
+/// its own queues per peer, so no class waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Consensus messages. One-way.
+    /// QBFT consensus messages. The recipient sends no response.
     Consensus,
-    /// Partial signatures. One-way.
+    /// Partial signatures. The receiver sends no response.
     Partials,
     /// The exchange of versions, nicknames and clock readings. Request-response.
     PeerInfo,
-    /// Charon's priority protocol, which runs once per epoch. Request-response.
+    /// Charon's priority protocol, in which nodes exchange the versions, protocols and block types that they support, to agree on which to
+    /// use. Runs once per epoch. Request-response.
     Priorities,
     /// Queries for the highest epochs and slot that a peer has seen this node sign, which detect a rolled-back slashing protection
     /// database. Only between Phalanx nodes. Request-response.
     Watermarks,
-    /// Builder registrations that change fee recipients, between Phalanx nodes. One-way.
+    /// Builder registrations that change fee recipients. Only between Phalanx nodes. The recipient sends no response.
     Registrations,
 }
 
-/// The internal alias for `charon/priority/2.0.0`, Charon's old name for the priority protocol. libp2p requires a leading slash, so this
-/// alias replaces the first character with one.
+/// The name under which libp2p sees `charon/priority/2.0.0`, Charon's old name for its priority protocol. `/haron` is not a typo: libp2p
+/// requires a leading slash, so the transport swaps the `c` on the wire for a `/`, and back when sending.
 pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
 /// The wire encoding in which a peer accepts consensus messages and partial signatures.
@@ -33,7 +35,7 @@ pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 pub(crate) enum Encoding {
     /// Charon's encoding, which every peer supports.
     Charon,
-    /// The fast protocol's encoding (docs/protocol/fast-wire.md).
+    /// Phalanx's own binary encoding, which Charon does not support (docs/protocol/fast-wire.md).
     Fast,
 }
 
@@ -46,7 +48,8 @@ const SHARED: [(Class, Encoding, &str); 4] = [
 ];
 
 impl Encoding {
-    /// Returns the encoding of a shared-stream protocol (many messages per stream), or `None` for any other protocol.
+    /// Returns whether `protocol` uses Charon's encoding or Phalanx's own. Returns `None` unless it is one of the protocols in `SHARED`,
+    /// which send many messages on one long-lived stream.
     pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Encoding> {
         let (_, encoding, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
         Some(encoding)
@@ -54,7 +57,7 @@ impl Encoding {
 }
 
 impl Class {
-    /// Every class.
+    /// Every kind of message that the nodes of a running cluster exchange.
     pub const ALL: [Class; 6] = [
         Class::Consensus,
         Class::Partials,
@@ -64,7 +67,8 @@ impl Class {
         Class::Registrations,
     ];
 
-    /// Returns the protocol ID on the wire (docs/protocol/wire.md 2.3). Only Phalanx supports `Watermarks` and `Registrations`.
+    /// Returns the libp2p protocol ID for this kind of message (docs/protocol/wire.md 2.3). Charon does not support the two IDs that start
+    /// with `/phalanx/`.
     pub const fn id(self) -> &'static str {
         match self {
             Class::Consensus => "/charon/consensus/qbft/2.0.0",
@@ -92,7 +96,8 @@ impl Class {
         StreamProtocol::new(self.id())
     }
 
-    /// Returns this class's shared-stream protocols, which carry many small messages per stream, newest first.
+    /// Returns the libp2p protocols that send many messages of this kind on one long-lived stream, highest protocol version first. Only
+    /// consensus messages and partial signatures have such protocols.
     pub(crate) fn shared_protocols(self) -> impl Iterator<Item = StreamProtocol> {
         SHARED.into_iter().filter(move |(class, ..)| *class == self).map(|(.., id)| StreamProtocol::new(id))
     }
@@ -123,7 +128,7 @@ impl Class {
         }
     }
 
-    /// The largest frame, in bytes.
+    /// Returns the maximum allowed size of one encoded message of this kind, in bytes.
     pub(crate) const fn frame_limit(self, limits: &Limits) -> usize {
         match self {
             Class::Consensus => limits.consensus_frame,

@@ -1,4 +1,4 @@
-//! The configuration of a host.
+//! The settings for a libp2p host: its identity key, listen addresses, peers and purpose.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::limits::Limits;
 use crate::relay::RelayConfig;
 use crate::subprotocol::Subprotocol;
 
-/// The configuration of a running cluster's host.
+/// The settings for the libp2p host that connects a running node to the other nodes of its cluster.
 pub struct Config {
     /// The node's key, address and peers. The peers are all operators in the order of the lock.
     pub host: HostConfig,
@@ -32,7 +32,7 @@ pub struct Config {
     pub about: NodeInfo,
 }
 
-/// The settings shared by a running cluster's host and a key ceremony's host.
+/// The settings that every libp2p host needs, whether it serves a running node or a key ceremony.
 pub struct HostConfig {
     /// The node's key: its libp2p identity, which also signs its consensus messages.
     pub key: NodeKey,
@@ -51,8 +51,10 @@ pub struct HostConfig {
     pub limits: Limits,
     /// Receives the peer ID of every inbound connection that is rejected for not being one of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// If set, this host talks to its peers over the given side channel, which shares the connections of the cluster's running nodes.
-    /// `None` for a node's main host, and for a host that is used while no node is running.
+    /// If set, this libp2p host talks to its peers over a named side channel on the connections of the cluster's running nodes. A key
+    /// ceremony can thus run while the nodes perform their duties.
+    ///
+    /// `None` for a node's main host, which carries its duty messages, and for a host that is used while no node is running.
     pub subprotocol: Option<Subprotocol>,
 }
 
@@ -64,10 +66,10 @@ pub(crate) struct Software<'a> {
     pub(crate) purpose: Purpose,
 }
 
-/// What a libp2p host is used for. A host must connect to the peer's host that has the same purpose.
+/// What a libp2p host is used for, such as running a node or a key ceremony. Hosts announce this when they connect.
 ///
-/// The peer ID alone does not identify that host. An operator may run several with one key at once: a node, a ceremony that changes the
-/// cluster, and the changed cluster's node.
+/// An operator may run several hosts with the same peer ID at once: a node, a key ceremony that changes the cluster, and the new cluster's
+/// node. The purpose shows whether a connection has reached the right one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// The host belongs to a running node. The value is a hash of the public key shares in the cluster lock. All nodes of a cluster have
@@ -75,13 +77,13 @@ pub(crate) enum Purpose {
     Cluster([u8; 32]),
     /// Runs a key ceremony.
     Ceremony,
-    /// Sets up a new cluster.
+    /// The host connects the creator of a new cluster with the invited operators, while they join that cluster.
     Joining,
-    /// Connects to a cluster's running nodes as a guest. A guest may only use a subprotocol, which is a side channel on those nodes'
-    /// connections.
+    /// The host connects to a cluster's running nodes from outside, for example for a joining operator's key ceremony. It may use only the
+    /// streams that those nodes have set aside for that task (a `Subprotocol`), not the duty protocols.
     Guest,
-    /// The host connects briefly to running nodes, to ask whether this node's cluster lock has been replaced. It may only use a side
-    /// channel, not the duty protocols. Its connections are logged only at debug level.
+    /// The host connects briefly to running nodes, to ask whether the cluster has moved to a newer cluster lock than this node's. It can
+    /// only send such queries, and cannot use the duty protocols. Its connections are logged only at debug level.
     Visit,
 }
 
@@ -102,8 +104,11 @@ impl Purpose {
         }
     }
 
-    /// Returns true if the peer's identify `protocol_version` shows that its host is used for something other than this one, such as a key
-    /// ceremony instead of running a node. Returns false for other software, which announces no purpose.
+    /// Returns true if the peer's libp2p host is used for something incompatible with ours. For example, it runs a key ceremony while ours
+    /// runs a node. If ours only uses a side channel to running nodes (`Guest` or `Visit`), any running node is compatible.
+    ///
+    /// Phalanx announces what a host is used for in the `protocol_version` of libp2p's identify message. Returns false for other software,
+    /// which does not.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
         let runs_cluster = announced_shares(protocol_version).is_some();
         let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster;
@@ -113,21 +118,23 @@ impl Purpose {
     }
 }
 
-/// The peers that have announced key shares different from this node's, each with the first 8 bytes of those shares' hash.
+/// The peers whose cluster lock lists different public key shares from this node's, for example after a resharing. Each node announces the
+/// first 8 bytes of a hash of those shares when it connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherShares {
-    /// The peers that connected with a different hash of the cluster's public key shares instead of this node's. The value is the first 8
-    /// bytes of the peer's hash. A peer is removed once it connects with this node's hash.
+    /// The peers whose announced hash of the cluster's public key shares differs from this node's, each with the first 8 bytes of that
+    /// hash. A peer is removed from this map once it connects with a matching hash.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// The peers that have run two nodes at once, such as the old and the new cluster's node after `phalanx edit`. One of them is
-    /// connected, and has the same hash of the cluster's public key shares as this node. The value is the first 8 bytes of the other one's
-    /// hash.
+    /// The peers that have run a second node with other key shares, beside the one that works with this node. This happens if an operator
+    /// runs both the old and the new node after a resharing. The value identifies the other shares: it is the first 8 bytes of the hash of
+    /// their public keys.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 
-/// Parses the protocol version from a peer's identify message. A running node sends `phalanx/1/cluster/` followed by the first 8 bytes of
-/// its cluster's key share hash, in hex. Returns those bytes, or zeros if the hex is malformed. Returns `None` for any other protocol
-/// version.
+/// Extracts the 8-byte hash of the cluster's public key shares from the protocol version in a peer's libp2p identify message. A running
+/// node sends `phalanx/1/cluster/` followed by that hash in hex.
+///
+/// Returns `None` if that prefix is missing. Malformed hex yields zeros, so the peer still counts as a running node.
 pub(crate) fn announced_shares(protocol_version: &str) -> Option<[u8; 8]> {
     let digits = protocol_version.strip_prefix(PROTOCOL_VERSION)?.strip_prefix("cluster/")?;
     Some(u64::from_str_radix(digits, 16).unwrap_or(0).to_be_bytes())

@@ -27,8 +27,13 @@ pub(crate) struct Decoder {
     limiters: BTreeMap<(PeerIndex, Class), Arc<Mutex<RateLimiter>>>,
 }
 
-/// The rate limit and burst for one peer's rollback checks and priority requests. An honest peer sends one rollback check per second while
-/// it starts, and its priorities once per epoch. The limit is low because a response costs more than its request: it lists all validators,
+/// How many requests per second one peer may send, of each of two kinds:
+///
+/// - Queries for what this node has seen the peer sign, which detect an outdated slashing DB. An honest peer sends one per second while it
+///   starts.
+/// - Exchanges of supported versions and protocols (Charon's priority protocol). An honest peer sends one per epoch.
+///
+/// `QUERY_BURST` is how many it may send at once. The limit is low because a response costs more than its request: it lists all validators,
 /// or is signed.
 const QUERIES_PER_SECOND: u32 = 4;
 const QUERY_BURST: u32 = 32;
@@ -79,7 +84,8 @@ impl Decoder {
         decoded.await.ok().flatten().ok_or(PeerFault::BrokeDecoder(class))
     }
 
-    /// Counts and reports a fault, if the peer is to blame.
+    /// Counts a peer's protocol violation in the metrics, and reports it to the node as an `Event::Fault`. If the peer is not to blame, as
+    /// with a broken connection, only logs it at debug level.
     pub(crate) fn report_fault(&self, peer: PeerIndex, fault: PeerFault) {
         if !fault.is_peer_fault() {
             return tracing::debug!(peer = self.peer_map.name(peer), %fault, "Dropped message");

@@ -11,9 +11,9 @@ pub enum Error {
         "peers must be numbered from 0 without gaps, up to 256 peers: found peer {found} at position {expected}"
     )]
     PeerOrder {
-        /// The position in the configured peer list at which the numbering is wrong. The peer there should have had this index.
+        /// The index that the misnumbered peer should have, which is its zero-based position in the configured peer list.
         expected: usize,
-        /// The index that the misnumbered peer actually has.
+        /// The misnumbered peer's index. It should equal the peer's position in the configured peer list.
         found: PeerIndex,
     },
     /// Two peers have the same index.
@@ -33,7 +33,7 @@ pub enum Error {
     /// Another program is already listening on the address.
     #[error("cannot listen on {address}: the port is in use; stop the other program or choose another port")]
     PortInUse {
-        /// The address.
+        /// The listen address whose port is already in use.
         address: Multiaddr,
     },
     /// Listening on the address failed.
@@ -44,7 +44,8 @@ pub enum Error {
         /// The operating system's error message.
         reason: String,
     },
-    /// A subprotocol cannot be opened.
+    /// A named group of streams for a task such as a key ceremony (a subprotocol) could not be set up on the node's connections. The string
+    /// gives the reason, such as a name that is already in use.
     #[error("cannot open a channel to the peers: {0}")]
     Subprotocol(&'static str),
     /// The secure transport could not be set up.

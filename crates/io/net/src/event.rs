@@ -28,7 +28,7 @@ pub enum Event {
     Consensus {
         /// The peer that sent it.
         from: PeerIndex,
-        /// The message.
+        /// The decoded QBFT message, whose signature has been verified.
         message: ConsensusMessage,
     },
     /// A message of the fast protocol, which Phalanx nodes use among themselves instead of Charon's. The message has no signature. The
@@ -36,30 +36,30 @@ pub enum Event {
     Message {
         /// The peer that sent it.
         from: PeerIndex,
-        /// The message.
+        /// The decoded message, in the protocol that only Phalanx nodes use.
         message: PeerMessage,
     },
     /// Partial signatures from the peer's own key shares, not yet verified.
     Partials {
         /// The peer that sent the partial signatures.
         from: PeerIndex,
-        /// The signatures.
+        /// The peer's partial signatures for one duty, by validator. They are not verified yet.
         set: PartialSet,
     },
     /// Builder registrations that the peer uses instead of those in the lock, not yet verified.
     Registrations {
         /// The peer that sent the registrations.
         from: PeerIndex,
-        /// The registrations.
+        /// The signed validator registrations for builders. Their signatures are not verified yet.
         registrations: Vec<SignedValidatorRegistration>,
     },
     /// A peer connected or reconnected.
     Connected(PeerIndex),
     /// The last connection to a peer closed.
     Disconnected(PeerIndex),
-    /// A peer sent its peer information.
+    /// A peer responded to this node's request for its version, cluster lock hash and status.
     PeerInfo {
-        /// The peer.
+        /// The peer that sent `info`.
         peer: PeerIndex,
         /// What the peer reports about itself.
         info: PeerInfo,
@@ -70,16 +70,18 @@ pub enum Event {
     },
     /// A peer sent unsolicited peer information, as it does when its ability to sign changes.
     PeerAnnouncement {
-        /// The peer.
+        /// The peer that sent `info` without being asked.
         peer: PeerIndex,
         /// What the peer reports about itself.
         info: PeerInfo,
     },
-    /// A peer is querying what we have seen it sign, and is waiting for the response.
+    /// A peer asks for the highest epochs and slot that this node has seen it sign, and is waiting for the response. The peer uses them to
+    /// detect a rollback of its own slashing DB.
     WatermarkQuery {
-        /// The peer that asks what this node has seen it sign.
+        /// The peer that is checking whether its own slashing DB is out of date.
         from: PeerIndex,
-        /// The query.
+        /// Identifies the peer's process, and says whether it wants its *watermarks*: the highest epochs and slot that this node has seen
+        /// it sign.
         query: WatermarkQuery,
         /// The handle for sending the response.
         responder: WatermarkResponder,
@@ -88,12 +90,13 @@ pub enum Event {
     Fault {
         /// The peer that violated the protocol.
         peer: PeerIndex,
-        /// The violation.
+        /// How the peer violated the protocol, for example by sending a malformed message.
         fault: PeerFault,
     },
 }
 
-/// A handle for responding to one [`Event::WatermarkQuery`].
+/// A handle for responding to one [`Event::WatermarkQuery`], in which a peer asks for the highest epochs and slot that this node has seen
+/// it sign.
 #[derive(Debug)]
 pub struct WatermarkResponder(pub(crate) oneshot::Sender<WatermarkReply>);
 
@@ -107,19 +110,22 @@ impl WatermarkResponder {
 /// The connected peers, each with the number of its session. A peer that reconnects gets a new number.
 pub(crate) type ConnectedPeers = BTreeMap<PeerIndex, u64>;
 
-/// An event in a queue.
+/// An event that is waiting for the node to read it. If a peer's message caused it, it counts against that peer's byte limit while it is
+/// queued.
 struct Queued {
     event: Event,
-    /// The message's reservation in its peer's byte budget, if a message caused the event.
+    /// Counts the message's bytes against the memory limit for its sender's inbound messages, until dropped. `None` if the event holds no
+    /// received message.
     reserved: Option<OwnedSemaphorePermit>,
 }
 
-/// A message of more bytes than this waits until the node has read all earlier events. So the channel to the node, which all
-/// peers share, holds at most one of them.
+/// The size in bytes above which a message counts as large. A large message enters the event channel to the node only when that channel is
+/// empty. So the channel, which all peers share, never holds more than one large message.
 const LARGE: usize = 1 << 20;
 
 impl Queued {
-    /// Sends the event to the node, and releases its budget reservation. Returns false if the node has dropped its receiver.
+    /// Sends the event to the node. The message's bytes then stop counting against its sender's memory limit. Returns false if the node has
+    /// dropped its receiver.
     async fn hand_over(self, node: &mpsc::Sender<Event>) -> bool {
         let bytes = self.reserved.as_ref().map_or(0, |reserved| reserved.num_permits() * BUDGET_UNIT);
         let room = if bytes > LARGE { node.max_capacity() } else { 1 };
@@ -129,12 +135,13 @@ impl Queued {
     }
 }
 
-/// The sending ends of the event queues, one per peer and class.
+/// The sending ends of the event queues. Each peer has one queue per message class, such as consensus messages or partial signatures.
 #[derive(Clone)]
 pub(crate) struct EventQueues(BTreeMap<(PeerIndex, Class), mpsc::Sender<Queued>>);
 
 impl EventQueues {
-    /// Creates a queue of `capacity` events for each peer and class, and the reader for all of them.
+    /// Creates a queue of `capacity` events for each peer and message class (consensus, partial signatures and so on), and the reader for
+    /// all of them.
     pub(crate) fn new(peer_map: &PeerMap, capacity: usize) -> (EventQueues, EventReader) {
         let mut senders = BTreeMap::new();
         let mut event_reader = SelectAll::new();
@@ -162,7 +169,7 @@ impl EventQueues {
         }
     }
 
-    /// Queues a fault, unless the queue is full.
+    /// Queues an `Event::Fault` that tells the node that `peer` has violated a protocol. If the queue is full, the fault is only logged.
     pub(crate) fn report(&self, peer: PeerIndex, fault: PeerFault) {
         tracing::debug!(%peer, %fault, "Peer fault");
         if let Some(queue) = self.0.get(&(peer, fault.class())) {
@@ -213,8 +220,8 @@ impl EventReader {
     }
 }
 
-/// Shortest time between two updates about connected peers. The node does work for each reconnection, so a peer must
-/// not be able to trigger it at will.
+/// The minimum time between two batches of `Connected` and `Disconnected` events. Each such event causes work for the node, so this limits
+/// the load from a peer that keeps reconnecting.
 const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 
 async fn changed(

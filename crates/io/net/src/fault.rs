@@ -11,9 +11,9 @@ pub enum PeerFault {
     /// A stream carried an invalid frame.
     #[error("{}: {error}", .class.name())]
     Frame {
-        /// The message class.
+        /// The kind of message that the stream carried, such as consensus messages or partial signatures.
         class: Class,
-        /// What is wrong.
+        /// Why the length-prefixed frame could not be read.
         error: FrameError,
     },
     /// The peer opened a stream, but its message did not arrive in time.
@@ -22,18 +22,18 @@ pub enum PeerFault {
     /// The peer sent more messages than this node could handle in time, so the message was dropped.
     #[error("{}: too many messages to handle in time", .0.name())]
     Overrun(Class),
-    /// The message was refused.
+    /// This node rejected a peer's whole message, because it failed decoding or verification.
     #[error("{}: {reject}", .class.name())]
     Message {
-        /// The message class.
+        /// The kind of message that was rejected, such as a consensus message or partial signatures.
         class: Class,
-        /// Why it was refused.
+        /// Why the message failed decoding or verification.
         reject: Reject,
     },
-    /// A peer's message contained a set of entries, and one entry was rejected. The other entries were kept.
+    /// This node rejected one partial signature (an entry) in a peer's batch. The other signatures in the batch were kept.
     #[error("{}: entry {entry:?}: {reject}", .class.name())]
     Entry {
-        /// The message class.
+        /// The kind of message that contained the rejected entry.
         class: Class,
         /// The validator key of the rejected partial signature, as the peer sent it but truncated for display.
         entry: String,
@@ -58,7 +58,7 @@ impl PeerFault {
         }
     }
 
-    /// The message class the fault happened in.
+    /// Returns the kind of message that caused the fault, such as a consensus message or partial signatures.
     pub fn class(&self) -> Class {
         match self {
             PeerFault::Frame { class, .. }

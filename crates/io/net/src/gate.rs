@@ -1,8 +1,8 @@
 //! The connection gate (docs/protocol/wire.md 2.2). It allows only these connections:
 //!
 //! - To and from the cluster's peers.
-//! - To and from *guests*: outsiders that take part in an open subprotocol, such as a key ceremony.
-//! - From admitted *visitors*: peers that may connect briefly to send recovery queries.
+//! - To and from *guests*: outsiders in a task that is in progress, such as a joining operator in a key ceremony.
+//! - From *visitors*: known peer IDs that may connect briefly, to ask whether their cluster lock has been replaced.
 //! - To configured relays.
 //!
 //! The check runs after the security handshake has authenticated the peer.

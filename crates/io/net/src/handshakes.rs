@@ -40,8 +40,9 @@ enum Source {
     /// An unknown sender over QUIC or a relay. Its address or identity is unverified and costs nothing to forge. So all unknown QUIC
     /// senders share one limit on pending handshakes, and all unknown relayed senders share another.
     Unproved { is_relayed: bool },
-    /// A peer's IPv4 address or IPv6 /64 network. QUIC and TCP handshakes count as different sources, so that forged QUIC packets cannot
-    /// get the peer's pending TCP handshake evicted.
+    /// A connection from a cluster peer's known IPv4 address or IPv6 /64 network. QUIC and TCP handshakes are counted separately, because a
+    /// QUIC sender's address can be forged. Forged packets could otherwise fill this address's limit and evict the peer's real TCP
+    /// handshake.
     PeersAddress { address: IpAddr, is_quic: bool },
     /// A relayed connection that comes from this peer, according to the relay.
     PeersCircuit(PeerId),
@@ -110,7 +111,8 @@ impl Handshakes {
         })))
     }
 
-    /// Wraps an authenticating transport, so that its inbound handshakes are subject to these limits.
+    /// Wraps an authenticating transport, so that its inbound handshakes count towards the limits on pending handshakes, in total and per
+    /// origin. When a limit is reached, an older handshake is aborted.
     pub(crate) fn limit(&self, transport: Boxed<Connection>) -> Limited {
         Limited { transport, handshakes: self.clone() }
     }
@@ -201,7 +203,7 @@ impl Table {
     }
 }
 
-/// A transport whose inbound handshakes are bounded.
+/// A transport that limits how many inbound handshakes are pending at once, by aborting older ones.
 pub(crate) struct Limited {
     transport: Boxed<Connection>,
     handshakes: Handshakes,

@@ -1,4 +1,5 @@
-//! A running cluster's host: starts the network tasks, and gives the node a handle for sending messages to its peers.
+//! A running node's libp2p host. It starts the network tasks, and gives the node a handle for sending messages to the other nodes of its
+//! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl Drop for Shared {
     }
 }
 
-/// Capacity of the channel from the event queues to the node's loop.
+/// The capacity, in events, of the channel that carries network events from all per-peer queues to the node's main loop.
 const EVENTS: usize = 16;
 
 impl Host {
@@ -159,9 +160,11 @@ impl Host {
 
     /// Queues a consensus message, which is retried until `expires`. `message.message` must be signed, see [`wire::charon::sign`].
     ///
-    /// The message and its justification refer to proposed values by hash. A peer on Charon's protocol gets all of these values attached,
-    /// or no message if [`wire::charon::can_encode`] is false. A fast-protocol peer never gets the justification's values, and gets the
-    /// message's value only if `sends_value` is set.
+    /// The message refers to a proposed value by hash, and so do the earlier QBFT messages that justify it. Which of these values are
+    /// attached in full depends on the recipient's wire format:
+    ///
+    /// - Charon's format: all of them. The recipient is skipped if [`wire::charon::can_encode`] is false.
+    /// - Phalanx's own format (the fast protocol): only the message's own value, and only if `sends_value` is set.
     pub fn send_consensus(&self, to: To, message: &ConsensusMessage, sends_value: bool, expires: Instant) {
         let vote = Content::Vote { message: message.clone(), sends_value };
         self.send(Class::Consensus, self.recipients(to), vote, expires);
@@ -210,8 +213,11 @@ impl Host {
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 
-    /// Exchanges priorities (preferred versions, protocols and proposal types) with all peers. Returns the priorities listed by at least
-    /// `minimum` of the nodes that respond in time.
+    /// Exchanges ranked lists of supported versions, protocols and proposal types (Charon's "priorities") with all peers. Returns a value
+    /// to propose in consensus, with the options that at least `minimum` nodes listed. Only this node and the peers that respond within
+    /// `timeout` count.
+    ///
+    /// Returns `None` if the lists are invalid, or on shutdown.
     pub async fn common_priorities(&self, slot: Slot, minimum: usize, timeout: Duration) -> Option<Value> {
         let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
         let exchange = priorities.with(priority_clients, codec, slot, timeout);
@@ -223,12 +229,14 @@ impl Host {
         self.0.refresh_peer_info.notify_waiters();
     }
 
-    /// Sets whether this node reports to its peers that it can perform its duties. Initially false. `None` omits the field.
+    /// Sets whether this node tells its peers that it can perform the duties of all its validators. Pass `None` if that is unknown, and the
+    /// peers are told neither yes nor no. Until the first call, the node reports false.
     pub fn set_able(&self, is_able: Option<bool>) {
         self.0.local_info.update(|info| info.is_able = is_able);
     }
 
-    /// Sets whether this node can sign the next duty, and notifies the peers immediately of a change. Initially `Waits`.
+    /// Sets whether this node can sign the next duty, and notifies the peers immediately of a change. The initial value is
+    /// `Ability::Waits`: the node cannot sign yet, but needs no action from its operator.
     pub fn set_ability(&self, ability: wire::charon::Ability) {
         let previous = self.0.local_info.update(|info| info.ability.replace(ability));
         if previous != Some(ability) {
@@ -248,30 +256,34 @@ impl Host {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
-    /// Sets whether this node tells its peers that its key shares are due to expire. Pass true if the ledger has recorded a last epoch,
-    /// after which the shares will not sign.
+    /// Sets whether this node tells its peers that its key shares are being retired. Pass true once the slashing DB has recorded the last
+    /// epoch in which these shares may sign, as it does when the keys are reshared.
     pub fn set_shares_expire(&self, has_promised: bool) {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
 
-    /// Sets the bitmask, reported to peers, of this node's components that are not known to be ready for the Gloas fork.
+    /// Sets the bitmask that tells peers which of this node's components are not known to be ready for the Gloas fork.
+    ///
+    /// Bits 0 to 4 mean "not ready" for a beacon node, the validator client, a remote signer, a builder and the execution client, in that
+    /// order. Bits 16 to 20 mean "unknown" for the same components.
     pub fn set_gloas_gaps(&self, bits: u32) {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the slot of this node's latest signing failure that the operator has marked as fixed with `phalanx status --dismiss`. The slot
-    /// is reported to peers, so that they dismiss the failure too.
+    /// Sets the latest slot in which this node failed to sign and whose warning the operator has dismissed with `phalanx status --dismiss`.
+    /// Pass `None` if there is no such slot. The slot is reported to peers, so that they dismiss their own warnings about that failure.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }
 
-    /// Sets the hash of the lock that this node is waiting to switch to. It is reported to peers.
+    /// Tells peers the hash of the new cluster lock that this node is waiting to adopt after a cluster change. Pass `None` if no new lock
+    /// is pending.
     pub fn set_next_lock(&self, hash: Option<[u8; 32]>) {
         self.0.local_info.update(|info| info.next_lock_hash = Some(hash.map(Vec::from).unwrap_or_default()));
     }
 
-    /// Sets the list of nodes that this node depends on as relays. The list is reported to peers. For each peer that this node can reach
-    /// through only one relaying node, `relays` yields that relaying node.
+    /// Tells peers which cluster nodes this node depends on as relays. `relays` has one entry for each peer that is reachable only through
+    /// a single other node, and the entry names that node. For example, `[2, 2]` means that node 2 is the only route to two peers.
     pub fn set_sole_relays(&self, relays: impl Iterator<Item = PeerIndex>) {
         self.0.local_info.update(|info| info.sole_relays = relays.map(|relay| relay.0).collect());
     }
@@ -286,13 +298,14 @@ impl Host {
         self.0.connected.borrow().keys().copied().collect()
     }
 
-    /// Returns a watch on the peers that have announced different key shares. Their claims are not verified.
+    /// Returns a watch on the peers whose announced hash of the cluster's public key shares differs from this node's, for example after a
+    /// resharing. The announcements are not verified.
     pub fn other_shares(&self) -> watch::Receiver<OtherShares> {
         self.0.other_shares.clone()
     }
 
-    /// Returns a handle through which another host, such as a key ceremony's, can reuse this host's connections. Each such host gets its
-    /// own side channel, a [`Subprotocol`](crate::Subprotocol).
+    /// Returns a handle that lets another task in this process, such as a key ceremony, reuse this node's connections. Each task gets its
+    /// own named group of streams, a [`Subprotocol`](crate::Subprotocol).
     pub fn carrier(&self) -> Carrier {
         self.0.carrier.clone()
     }

@@ -42,7 +42,7 @@ const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes
 const PARALLEL: usize = 8;
 /// Timeout for a query and its response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The rate limit and burst for one peer's queries.
+/// The sustained number of queries per second that one peer may send. `BURST` is how many it may send at once.
 const PER_SECOND: u32 = 5;
 const BURST: u32 = 20;
 /// Maximum number of queries waiting for the node to handle them.
@@ -50,7 +50,7 @@ const MAX_QUEUED_QUERIES: usize = 64;
 /// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
 
-/// The maximum sizes of the queries and responses that a host reads.
+/// The size limits, in bytes, for the requests (queries) and responses that this module's `Host` reads from its peers.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryLimits {
     /// Maximum size of a query from a peer.
@@ -95,7 +95,8 @@ pub enum QueryError {
     /// No connection has been established yet.
     #[error("the node is unreachable")]
     Unreachable,
-    /// The peer closed the connection immediately, is not listening on the side channel that the query uses, or did not respond.
+    /// A connection was established at some point, but the query got no response. The peer may have closed the connection, rejected the
+    /// query's stream, or not responded in time.
     #[error("the remote node rejected this node")]
     Refused,
 }
@@ -126,8 +127,8 @@ impl Host {
         Host::start_for(Purpose::Joining, config, limits).await
     }
 
-    /// Starts a host that only connects briefly to running nodes, to send them queries over a side channel. Each of those nodes must [admit
-    /// it as a visitor](crate::Carrier::admit_visitor).
+    /// Starts a libp2p host that connects briefly to running nodes, only to send them queries, such as whether the cluster lock has been
+    /// replaced. Each of those nodes must first [allow this host's peer ID](crate::Carrier::admit_visitor).
     ///
     /// # Errors
     /// As [`Host::start`].
@@ -175,12 +176,14 @@ impl Host {
         &self.listening
     }
 
-    /// Returns the currently connected peers. If the host uses a subprotocol, they may not have opened it yet.
+    /// Returns the currently connected peers. If this host uses a side channel on the connections of running nodes
+    /// (`HostConfig::subprotocol`), a connected peer may not have opened its end of that channel yet.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.connected.borrow().keys().copied().collect()
     }
 
-    /// Waits until the peer is connected with a session number other than `known`, and returns that number.
+    /// Waits until the peer is connected with a session number other than `known`, and returns that number. The number changes whenever
+    /// messages to the peer may have been lost, for example after a reconnect. With `known` set to `None`, waits for any connection.
     pub async fn session(&self, peer: PeerIndex, known: Option<u64>) -> u64 {
         let new = |sessions: &ConnectedPeers| {
             sessions.get(&peer).copied().filter(|session| Some(*session) != known)
@@ -221,7 +224,8 @@ impl Host {
         Some(response.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
     }
 
-    /// Shuts the host down. Closes its subprotocol if it shares another host's connections, and otherwise all connections and ports.
+    /// Shuts this libp2p host down, and closes its connections and ports. If it borrows a running node's connections, those stay open, and
+    /// only its own streams are closed.
     pub async fn shutdown(self) {
         self.shutdown.cancel();
         self.tasks.wait().await;
@@ -233,7 +237,8 @@ fn budget(bytes: usize, frames: usize) -> Budget {
     Budget::new(frames * bytes.max(1).next_multiple_of(BUDGET_UNIT))
 }
 
-/// Sets `was_connected` once any peer connects. The flag persists, because a node that rejects us closes the connection immediately.
+/// Sets `was_connected` once any peer connects, and never clears it. A node that rejects this one closes the connection immediately, so the
+/// flag is needed to tell a rejection from an unreachable node.
 async fn track_connections(
     mut connected: watch::Receiver<ConnectedPeers>,
     was_connected: Arc<AtomicBool>,

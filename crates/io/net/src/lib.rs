@@ -1,23 +1,25 @@
 //! The libp2p network between the nodes of a cluster.
 //!
-//! - Sending: the node's votes, partial signatures and other messages wait in an `Outbox`, one per peer and message class. It is bounded,
+//! - Sending: consensus messages, partial signatures and other messages wait in an `Outbox`, one per peer and message class. It is bounded,
 //!   and drops expired messages. `PeerSender` encodes each message and opens a stream for it. Small messages to Phalanx nodes share a
 //!   stream.
-//! - Receiving: `MessageReceiver` reads each length-prefixed message, subject to a deadline, the peer's byte budget and its stream slots.
-//!   `Decoder` decodes and verifies it. It then waits in a bounded queue, one per peer and class. The node reads these queues round-robin,
-//!   and gets each message as an `Event`.
-//! - Connections: `Driver` redials and pings peers, uses relays, and tracks which peers are connected. It owns the libp2p swarm, which has
-//!   the connection gate, the identify protocol, and the TCP, QUIC and relayed transports.
+//! - Receiving: `MessageReceiver` reads each message, within a deadline and per-peer limits on bytes and streams. `Decoder` decodes and
+//!   verifies it. The node then gets it as an `Event`, from bounded queues (one per peer and class) that it reads round-robin.
+//! - Connections: `Driver` owns the libp2p swarm, with its connection gate, identify protocol, and TCP, QUIC and relayed transports. It
+//!   redials and pings peers, and tracks which are connected.
 //!
-//! The key ceremony ([`ceremony`]) and the setup of a new cluster ([`joining`]) have their own hosts, built on the same connection layer.
-//! In a [`Subprotocol`], both use the connections of a running node.
+//! The key ceremony ([`ceremony`]) and the setup of a new cluster ([`joining`]) have their own libp2p hosts, built on the same connection
+//! layer. Either can instead borrow a running node's connections, through a [`Subprotocol`].
 //!
 //! **Never here:** message encodings (`wire`), what a message means for a duty (`duty`), consensus rules (`qbft`), partial signature
 //! verification (`bls`), cluster files (`cluster`).
 //!
-//! **Glossary.** A message [`Class`] is a protocol with its own queues. A *slot* is one of the streams that a peer may have open to this
-//! node. A peer's *encoding* is the wire format of its current connection: Charon's, or the fast protocol's. A [`PeerFault`] is a peer's
-//! protocol violation; it is reported to the node, never returned as an error.
+//! **Glossary.**
+//!
+//! - A message [`Class`] is a kind of message with its own protocol and queues, such as partial signatures.
+//! - A *stream slot* is a semaphore permit for one inbound stream from a peer. It is unrelated to beacon chain slots.
+//! - A peer's *encoding* is the wire format of its current connection: Charon's, or Phalanx's own (the "fast protocol").
+//! - A [`PeerFault`] is a peer's protocol violation. It is reported to the node, never returned as an error.
 //!
 //! **Read next:** [`Host`], then `receive.rs`, `mesh.rs` and `streams.rs`.
 

@@ -35,8 +35,8 @@ pub struct Limits {
     pub partials_frame: usize,
     /// The largest peer information frame, in bytes (docs/protocol/wire.md 2.4).
     pub peer_info_frame: usize,
-    /// The largest message of the rollback check, in bytes. In that check, peers report each validator's watermark (the highest epochs and
-    /// slot) that they have seen this node sign. A message has about 70 bytes per validator.
+    /// The size limit, in bytes, for the messages with which a node detects that its slashing DB is outdated. In them, a peer lists the
+    /// highest epochs and slot (the watermark) that it has seen the node sign for each validator. That takes about 70 bytes per validator.
     pub watermark_frame: usize,
     /// The largest key ceremony frame, in bytes. A thousand validators with ten operators need about 500 kB.
     pub ceremony_frame: usize,
@@ -47,14 +47,16 @@ pub struct Limits {
     /// Queued messages per peer and message class. When the queue is full, the message that expires first is dropped.
     /// The limit is high because validator clients may send each selection and each exit of a large cluster separately.
     pub outbox_messages: usize,
-    /// Maximum queued bytes per peer and message class, including all consensus values that the messages refer to. When the queue is full,
-    /// the message that expires first is dropped.
+    /// Maximum bytes in each send queue. There is one queue per peer and kind of message (`Class`). A consensus message's size includes the
+    /// proposed values, such as blocks, whose hashes it contains. When the queue is full, the message that expires first is dropped.
     pub outbox_bytes: usize,
     /// The maximum number of messages sent in parallel, per peer and message class.
     pub parallel_sends: usize,
-    /// The sustained rate limit per peer and message class. Every 64 KiB counts as an extra message.
+    /// The sustained rate limit on one peer's incoming messages. It applies separately to each kind of message (`Class`), such as consensus
+    /// messages or partial signatures. Every 64 KiB counts as an extra message.
     pub messages_per_second: u32,
-    /// How many messages per peer and class are handled in a burst before the rate limit applies.
+    /// How many messages are handled in a burst before the rate limit applies. Counted separately for each peer and message class, such as
+    /// consensus messages or partial signatures.
     pub burst: u32,
     /// Maximum decoded messages queued for the node, per peer and message class. A full queue applies backpressure to the peer.
     pub inbox_messages: usize,

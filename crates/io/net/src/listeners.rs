@@ -18,11 +18,12 @@ use crate::error::Error;
 pub(crate) struct Opened<E> {
     /// Swarm events that arrived while the remaining listeners were still being opened.
     pub(crate) early: Vec<SwarmEvent<E>>,
-    /// The optional extra listen addresses whose port was in use.
+    /// The automatically added listen addresses (for QUIC or the other IP version) that were skipped because their port was in use.
     pub(crate) busy: Vec<Multiaddr>,
 }
 
-/// Listens on `addresses`, and on whichever of their QUIC and dual-stack variants this machine supports.
+/// Listens on `addresses`. Where the machine allows it, also listens for QUIC on the port of each non-loopback TCP address, and on both
+/// IPv4 and IPv6 for a wildcard TCP address. Adds no combination of transport and IP version that `addresses` already has.
 pub(crate) async fn listen<B: NetworkBehaviour>(
     swarm: &mut Swarm<B>,
     addresses: &[Multiaddr],

@@ -25,9 +25,10 @@ use crate::address::{Transport, socket_of};
 use crate::containment::contained;
 use crate::listeners::{extras, try_port};
 
-/// Timeout for one mapping attempt, including all its requests.
+/// Timeout for one attempt to set up port forwarding on the local router, including all of the attempt's requests.
 const ATTEMPT: Duration = Duration::from_secs(45);
-/// How long setup waits for the router before showing a message, and how long shutdown waits for the mapping's removal.
+/// How long to wait for the local router to handle a port forwarding request. After this time, setup prints that it is still waiting, and
+/// shutdown stops waiting for the forwarding to be removed.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of requesting a port mapping from the router.
@@ -95,8 +96,11 @@ pub struct PortMapping {
 }
 
 impl PortMapping {
-    /// Starts mapping the port that a host will open for these addresses. Call it before that host starts, because a UDP port that is in
-    /// use is assumed to belong to another program. Sends nothing if there are only loopback addresses, or none.
+    /// Starts asking the router to forward the node's P2P port, taken from `listen`, to this machine. Sends nothing if `listen` is empty or
+    /// has only loopback addresses.
+    ///
+    /// Call this before libp2p starts listening. Otherwise the automatically added QUIC port is already in use, so it is taken for another
+    /// program's and is not forwarded.
     pub fn start(listen: &[Multiaddr]) -> PortMapping {
         let all =
             listen.iter().cloned().chain(extras(listen).into_iter().filter(|extra| try_port(extra).is_ok()));
@@ -137,8 +141,8 @@ impl PortMapping {
         PortMapping { state, stop: Some(stop), progress }
     }
 
-    /// Blocks until the first mapping attempt ends, which takes three seconds if there is no router. Calls `keeps_waiting` every three
-    /// seconds, and returns early if the result is false.
+    /// Blocks until the first attempt to set up port forwarding on the local router ends, and returns the outcome. This takes three seconds
+    /// if no router responds. Calls `keeps_waiting` every three seconds, and returns early if the result is false.
     pub fn first_response(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
         while self.progress.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
             if !keeps_waiting() {

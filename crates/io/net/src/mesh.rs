@@ -38,35 +38,36 @@ use crate::relay::Queries;
 use crate::streams::{self, Control, Inbound};
 use crate::subprotocol::{Carrier, Opening};
 
-/// A host's handles to the connection layer: streams, connected peers and dial requests.
+/// What the connection layer provides to a node or key ceremony: ways to open and accept streams, see which peers are connected, and
+/// request dials.
 pub(crate) struct Mesh {
     pub(crate) peer_map: Arc<PeerMap>,
-    /// Opens streams.
+    /// A handle for opening outbound streams to connected peers.
     pub(crate) control: Control,
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Sends requests to dial a peer soon. The requests are ignored if this mesh reuses the connections of another host (its `carrier`). In
-    /// that case the carrier dials the peers when this mesh's subprotocol is opened.
+    /// Send a peer's index here to have that peer dialled soon. Requests are ignored if this `Mesh` borrows a running node's connections,
+    /// because that node does the dialling.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
-    /// Receives a peer's index whenever a connection reaches the wrong process with that peer's ID. For example, a key ceremony may reach
-    /// the operator's running node.
+    /// Receives a peer's index whenever a connection reaches a process that has the peer's identity key but is doing something else. For
+    /// example, a key ceremony may reach an operator's running node instead of that operator's ceremony.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
-    /// The peers that announced a different hash of the cluster's public key shares than this node's. Either they or this node have
-    /// outdated shares, but the hash does not show which. A peer is removed from the `instead` map once it connects with this node's hash.
+    /// The peers whose announced hash of the cluster's public key shares differs from this node's. Either they or this node have outdated
+    /// shares, but the hash does not show which.
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
-    /// A handle that lets another host in this process, such as a key ceremony's, open a side channel on this mesh's connections.
+    /// A handle that lets another task in this process, such as a key ceremony, run its own streams over these connections.
     pub(crate) carrier: Carrier,
 }
 
-/// The capacity of the channels to and from the task that drives the swarm. If a channel is full, a redundant message is dropped, and any
-/// other message waits.
+/// The capacity of the channels to and from the task that drives the swarm. If a channel is full, dial requests and `Mesh::other_programs`
+/// notifications are dropped, and other requests wait.
 const REQUESTS: usize = 16;
 
-/// Keeps all peers connected until shutdown. Reuses the connections of another running host if `host.subprotocol` names one, and otherwise
-/// starts a new swarm.
+/// Keeps all peers connected until shutdown. Starts a new libp2p swarm, unless `host.subprotocol` supplies the connections of a node that
+/// is already running in this process.
 ///
 /// The future is boxed so that libp2p's swarm is compiled only here, and not in every crate that polls it.
 #[inline(never)]

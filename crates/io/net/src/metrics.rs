@@ -1,4 +1,5 @@
-//! Network metrics, under the names that operators' dashboards use.
+//! Prometheus metrics for the P2P network. Those that Charon also has keep Charon's names, so that the same Grafana dashboards work for
+//! both.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -109,7 +110,7 @@ pub struct PeerReading {
     pub signs_of_life: u64,
 }
 
-/// The metrics of one host.
+/// The network metrics of one libp2p host, such as its connections, traffic and ping times per peer.
 #[derive(Clone)]
 pub(crate) struct Metrics {
     pub(crate) connections: Family<Connection, Gauge>,
@@ -124,7 +125,8 @@ pub(crate) struct Metrics {
     pub(crate) streams: Family<StreamKind, Gauge>,
     pub(crate) ping_errors: Family<Peer, Counter>,
     ping_seconds: SecondsByPeer<Peer>,
-    /// The sums and counts of `ping_seconds`, since a histogram cannot be read. They are not registered.
+    /// Each peer's total ping time in seconds, and its number of successful pings. This duplicates `ping_seconds`, because code cannot read
+    /// values back from a histogram. It is not exported to Prometheus.
     ping_totals: Family<Peer, (Counter<f64, AtomicU64>, Counter)>,
     pub(crate) ping_success: Family<Peer, Gauge>,
     /// The latest round-trip time per peer. This metric and `signs_of_life` are for internal use: they are not in the Prometheus registry,
@@ -286,7 +288,7 @@ impl Metrics {
         self.count_lost(peer, class, "overflow", dropped.overflowed);
     }
 
-    /// Counts a stream until the guard is dropped.
+    /// Increments the gauge of open streams for this peer, protocol and direction. Dropping the returned guard decrements it.
     pub(crate) fn stream(&self, peer: &str, class: Class, direction: &'static str) -> StreamGuard {
         let kind = StreamKind { peer: peer.to_owned(), direction, protocol: class.id(), transport: "tcp" };
         let gauge = self.streams.get_or_create_owned(&kind);
@@ -296,7 +298,8 @@ impl Metrics {
 }
 
 impl PeerInfoMetrics {
-    /// Publishes a node's peer information as metrics, and removes the label sets from `before`.
+    /// Exports the version, nickname and other details in `info` as Prometheus metrics for the node `name`. `before` is that node's
+    /// previous report. Its series are removed, so that an old version or nickname does not linger as a label.
     pub(crate) fn show(&self, name: &str, info: &PeerInfo, before: Option<&PeerInfo>) {
         let peer = || name.to_owned();
         let version = |info: &PeerInfo| Version { peer: peer(), version: info.version.clone() };

@@ -23,8 +23,8 @@ use self::quota::Share;
 pub(crate) use self::quota::{Quota, Quotas, Window};
 use self::unread::{Metered, Stream};
 
-/// How much the receive windows of a connection's streams may grow in total, beyond the initial 256 KiB of each. This is enough for 500
-/// Mbit/s at a 130 ms round trip, and is half of a peer's quota of unread bytes.
+/// How many bytes the receive windows of a connection's streams may grow in total, beyond the initial 256 KiB of each. This is enough for
+/// 500 Mbit/s at a 130 ms round trip. It is half of the default limit on the data buffered for one peer (`Limits::unread_per_peer`).
 const WINDOW_GROWTH: usize = 8 << 20;
 
 /// Maximum number of inbound streams that libp2p has not accepted yet. Further ones are reset.
@@ -35,7 +35,7 @@ const BACKLOG: usize = 256;
 pub(crate) struct Yamux {
     /// Maximum number of concurrently open streams.
     pub(crate) streams: usize,
-    /// The remote side's quota of received but unread bytes.
+    /// The limit on bytes that have arrived from the remote peer, but that this process has not yet read from their streams.
     pub(crate) unread: Quota,
 }
 

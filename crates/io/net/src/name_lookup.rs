@@ -24,10 +24,11 @@ pub(crate) const UNRESOLVED: &str = "cannot resolve the host name";
 /// Maximum number of addresses dialled per host name.
 const ADDRESSES: usize = 16;
 
-/// The resolver for peers' host names. Peers choose those names, so they must not share a cache with beacon nodes and signers.
+/// The resolver for peers' host names. Peers choose those names, so this resolver has its own cache, apart from the one that the HTTP
+/// clients use for beacon nodes and signers.
 ///
-/// It waits up to two seconds for a lookup before it falls back to cached addresses, which is longer than the other resolver waits. Peers'
-/// dynamic addresses change often, and a dial to a stale one is slow to fail.
+/// It waits up to two seconds for a lookup before it falls back to cached addresses, which is longer than the HTTP clients' resolver waits.
+/// Peers' dynamic addresses change often, and a dial to a stale one is slow to fail.
 static RESOLVER: LazyLock<Resolver> = LazyLock::new(|| Resolver::new(Duration::from_secs(2)));
 
 type Connection = (PeerId, StreamMuxerBox);

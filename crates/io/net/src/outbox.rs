@@ -1,8 +1,10 @@
-//! The send queue for one peer and message class. It is bounded, and drops expired messages.
+//! The send queue for one peer and one kind of message (`Class`), such as partial signatures. It is bounded, and drops expired messages.
 //!
-//! The message that expires first is sent first. Attestation signatures thus never wait behind selections, which last two epochs, or behind
-//! exits, which never expire. A full queue also drops the message that expires first, because the others stay useful to an offline peer for
-//! longer.
+//! The message that expires first is sent first. Attestation signatures thus never wait behind aggregator selection proofs, which last two
+//! epochs, or behind exits, which never expire.
+//!
+//! A full queue drops the message that expires first. If the peer is offline, that message is the least likely to be useful when it
+//! returns.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +30,7 @@ pub(crate) struct Dropped {
     pub(crate) overflowed: u64,
 }
 
-/// The send queue for one peer and message class.
+/// The bounded send queue for one peer and one kind of message (`Class`), such as consensus messages or partial signatures.
 pub(crate) struct Outbox {
     limit: Limit,
     queue: Mutex<Queue>,

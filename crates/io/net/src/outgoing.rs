@@ -12,8 +12,10 @@ use crate::frame::Frame;
 
 /// The content of an outgoing message.
 pub(crate) enum Content {
-    /// A consensus message. In Phalanx's fast encoding, the proposed value is attached only if `sends_value` is set, and the values in the
-    /// message's justification are never attached.
+    /// A QBFT consensus message, which refers to a proposed value by hash.
+    ///
+    /// Charon's wire format always attaches the full value, and those of the earlier messages that justify this one. Phalanx's own format
+    /// (`Encoding::Fast`) attaches only the message's own value, and only if `sends_value` is set.
     Vote {
         message: ConsensusMessage,
         sends_value: bool,
@@ -38,7 +40,8 @@ struct Shared {
 /// A rough size in bytes of a signed consensus message or a partial signature in Charon's encoding.
 const ENTRY_BYTES: usize = 400;
 
-/// Messages of at least this estimated size are converted to Charon's encoding on a blocking thread.
+/// The estimated message size, in bytes, from which serialising to Charon's wire format runs on a blocking thread, so that it does not
+/// delay other messages.
 const HEAVY: usize = 128 << 10;
 
 impl Outgoing {
@@ -53,7 +56,8 @@ impl Outgoing {
         self.0.weight
     }
 
-    /// Returns true if the message is worth resending. A status or a report is not, because the next one supersedes it.
+    /// Returns true if the message is worth resending after it may have been lost. The periodic reports on this node's state, its beacon
+    /// nodes and slashed validators are not, because the next report supersedes them.
     pub(crate) fn is_repeated(&self) -> bool {
         !matches!(
             self.0.content,
@@ -74,8 +78,9 @@ impl Outgoing {
             }
     }
 
-    /// Returns the encoded frame, or `None` if encoding would take long enough to delay other messages. The message must be representable
-    /// in `encoding`.
+    /// Returns the message encoded and length-prefixed for sending, or `None` if encoding is slow enough to delay other messages. That is
+    /// the case for an execution payload, and for a message of at least `HEAVY` bytes in Charon's encoding. The message must be
+    /// representable in `encoding`.
     pub(crate) fn quick_frame(&self, encoding: Encoding) -> Option<Frame> {
         let is_slow = match (&self.0.content, encoding) {
             // Taking out the blobs decodes and hashes the block again.

@@ -99,8 +99,11 @@ pub fn multiaddr(text: &str) -> Result<crate::Multiaddr, String> {
     format!("/dns/{host}/tcp/{port}").parse().map_err(|_| expected())
 }
 
-/// Builds the peer configuration for the operators' nodes. An address from `--p2p-peers` replaces the address in the operator's ENR. The
-/// ENR's address is not kept as a fallback, because during a cluster change it may lead to a different process of the same operator.
+/// Builds the peer configuration for the operators' nodes. An address in `known`, which comes from `--p2p-peers`, replaces the address in
+/// the operator's ENR.
+///
+/// The ENR's address is not kept as a fallback. During a cluster change an operator may run both a node and a key ceremony with the same
+/// peer ID, and that address could reach the wrong one.
 ///
 /// # Errors
 /// An address is invalid, or refers to an operator that does not exist.

@@ -1,4 +1,5 @@
-//! The protocols of a running cluster.
+//! The libp2p protocols between a cluster's running nodes: one-way messages such as partial signatures, and request-response exchanges such
+//! as peer information.
 
 pub(crate) mod one_way;
 pub(crate) mod peer_info;

@@ -41,7 +41,8 @@ impl MessageReceiver {
         MessageReceiver { decoder, limits, local_info, priorities, budgets }
     }
 
-    /// Serves streams until the host shuts down.
+    /// Reads and handles the messages on each libp2p stream that a peer opens, until `shutdown` is cancelled. The streams arrive through
+    /// `inbound`.
     pub(crate) async fn run(self, inbound: mpsc::Receiver<Inbound>, shutdown: CancellationToken) {
         let receiver = Arc::new(self);
         let serve = |inbound| {

@@ -14,7 +14,8 @@ pub(crate) struct Redial<K> {
     /// Connections shorter than this do not reset the backoff.
     lasting: Duration,
     jitter_seed: u64,
-    /// The end time and the value of a temporary, lower cap on the backoff.
+    /// A lower cap on the backoff during startup, as `(until, cap)`. Before the instant `until`, this cap applies instead of the normal
+    /// one.
     eager: Option<(Instant, Duration)>,
     absent: BTreeMap<K, Absent>,
     /// The connected peers, each with the time it connected and its backoff state before that.
@@ -82,8 +83,8 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         self.absent.keys().copied()
     }
 
-    /// Brings the peer's next dial forward, for example because a message is waiting. The initial backoff since the last dial still
-    /// applies.
+    /// Makes the peer's next dial due early, for example because a message is waiting. It becomes due now, or once the shortest backoff
+    /// (`first`) has passed since the previous dial, whichever is later.
     pub(crate) fn hurry(&mut self, peer: K, now: Instant) {
         if let Some(absent) = self.absent.get_mut(&peer) {
             let earliest = absent.last_dial.map_or(now, |dialled| dialled + self.first);

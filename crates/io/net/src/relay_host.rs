@@ -92,7 +92,8 @@ const NEGOTIATING_STREAMS: usize = 8;
 const PENDING_CONNECTIONS: u32 = 512;
 /// How long an idle connection stays open.
 const IDLE: Duration = Duration::from_secs(30);
-/// How long a reservation lasts. Nodes renew it in time.
+/// How long a node's circuit relay reservation lasts, during which its peers can reach it through this relay. Nodes renew their
+/// reservations before they expire.
 const RESERVATION: Duration = Duration::from_secs(3600);
 
 /// A running relay. It ends with [`RelayHost::shutdown`] or when it is dropped.
@@ -133,7 +134,8 @@ impl RelayHost {
         Ok(RelayHost { addresses, task: Some(task), shutdown })
     }
 
-    /// Returns a watch on the addresses at which nodes can dial the relay, including its peer ID. They follow the machine's addresses.
+    /// Returns a watch on the addresses at which nodes can dial the relay, each including the relay's peer ID. The list is updated when the
+    /// machine gains or loses an IP address that the relay listens on.
     pub fn addresses(&self) -> watch::Receiver<Vec<Multiaddr>> {
         self.addresses.clone()
     }

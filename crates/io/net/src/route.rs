@@ -13,8 +13,9 @@ use crate::address::{ip_of, is_public_ip};
 const ANY_IPV4: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 77);
 const ANY_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0xffff, 0, 0, 0, 1);
 
-/// The public IP addresses that this machine may announce to others. These are the source addresses of its outgoing traffic, which are no
-/// secret, and the listen addresses that the operator chose.
+/// The public IP addresses that this machine may announce to peers and relays. These are the addresses that its outgoing traffic already
+/// reveals to any server, and the listen addresses that the operator chose. Any other address, such as a home IP address behind a VPN,
+/// stays secret.
 #[derive(Clone, Debug, Default)]
 pub struct Exposure {
     shown: Vec<IpAddr>,
@@ -38,7 +39,8 @@ impl Exposure {
         Exposure::now(listen.iter().filter_map(ip_of))
     }
 
-    /// Returns true if this address of the machine may be published. A private address always may, because it does not reveal a location.
+    /// Returns true if `ip`, one of this machine's addresses, may be announced to peers and relays. A public address may only if outgoing
+    /// traffic already reveals it, or the operator chose it. A private address always may, because it does not reveal a location.
     pub fn allows(&self, ip: IpAddr) -> bool {
         !is_public_ip(ip) || self.shown.contains(&ip)
     }
@@ -78,13 +80,15 @@ fn source_towards(host: IpAddr) -> Option<IpAddr> {
 pub(crate) struct WayOut {
     /// The source address of outgoing IPv4 packets.
     pub(crate) source: Ipv4Addr,
-    /// The next-hop router. `None` for a tunnel that has none, or whose routes are in another table.
+    /// The next-hop router. `None` if Linux's main routing table lists none for the outgoing interface, as with a VPN tunnel that has no
+    /// gateway or uses its own routing table.
     pub(crate) gateway: Option<Ipv4Addr>,
-    /// True if the traffic goes through a tunnel, or takes a route other than the default one.
+    /// True if this machine's IPv4 traffic to the internet goes through a tunnel or bypasses the default route, as with a VPN.
     is_detour: bool,
 }
 
-/// The network interface that owns the source address of outgoing traffic.
+/// The network interface through which this machine's internet traffic leaves. It is found by looking up which interface has that traffic's
+/// source IP address.
 struct Exit {
     name: String,
     is_tunnel: bool,
@@ -101,11 +105,14 @@ impl WayOut {
         Some(WayOut::of(&table, source, &Exit { name, is_tunnel: interface.is_p2p() }))
     }
 
-    /// Determines how this machine's traffic reaches the internet. `table` is the text of Linux's main routing table, and `exit` is the
-    /// interface that the traffic actually leaves through.
+    /// Determines how this machine's traffic reaches the internet. `table` is the text of Linux's main routing table. `source` and `exit`
+    /// are the address and the interface that outgoing traffic actually uses.
     ///
-    /// Two signs of a VPN set `is_detour`. With OpenVPN, the best route is one of two `/1` routes instead of the default route. With
-    /// wg-quick and Tailscale, a policy rule bypasses the table, so the best route does not use `exit`.
+    /// Looks up the table's route to an arbitrary internet address, and sets `is_detour` if there is any sign of a VPN:
+    ///
+    /// - `exit` is a tunnel, or the route has no gateway.
+    /// - The route is not the default route. OpenVPN overrides the default with two `/1` routes.
+    /// - The route does not use `exit`. wg-quick and Tailscale bypass the table with a policy rule.
     fn of(table: &str, source: Ipv4Addr, exit: &Exit) -> WayOut {
         let routes = table.lines().filter_map(Route::parse);
         let matching = routes.filter(|route| ANY_IPV4 & route.mask == route.destination);

@@ -63,7 +63,7 @@ impl SendError {
     }
 }
 
-/// Sends the messages of one message class to one peer.
+/// Sends one class of messages, such as consensus messages or partial signatures, to one peer.
 #[derive(Clone)]
 pub(crate) struct PeerSender {
     pub(crate) peer: PeerIndex,
@@ -72,7 +72,8 @@ pub(crate) struct PeerSender {
     pub(crate) class: Class,
     pub(crate) limits: Limits,
     pub(crate) outbox: Arc<Outbox>,
-    /// The lock that makes large messages in Charon's encoding go out one at a time, in order.
+    /// Makes large messages in Charon's wire format go out one at a time, in order. In that format each consensus vote repeats the whole
+    /// proposed value, and parallel votes would delay or overtake the proposal.
     pub(crate) write_order: TicketLock,
     pub(crate) control: Control,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
@@ -112,7 +113,8 @@ impl PeerSender {
         }
     }
 
-    /// Waits until the peer is connected and an unexpired message is queued. Returns the message and the peer's session number.
+    /// Waits until the peer is connected and an unexpired message is queued. Returns the message and the peer's current session number,
+    /// which changes when messages may have been lost, for example after a reconnect.
     async fn next_message(&self, shared: &mut SharedStream) -> (QueuedMessage, u64) {
         let mut connected = self.connected.clone();
         loop {
@@ -184,11 +186,11 @@ impl PeerSender {
         Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
-    /// Returns the message's place in the queue of large messages, which are written one at a time. Only large messages in Charon's
-    /// encoding are queued. There, each consensus vote contains the whole proposed value, and must not overtake the proposal.
+    /// Returns the message's place in the queue of large messages, which are written one at a time, or `None` if it need not wait.
     ///
-    /// Votes in the fast encoding do not contain the value, so they need no queue. A queue would also make a proposal wait behind a payload
-    /// or another duty's value.
+    /// The queue stops a consensus vote from overtaking its proposal. Only Charon's wire format needs it, because each vote there repeats
+    /// the whole proposed value. In Phalanx's own format (`Encoding::Fast`), votes are small, and a queue would only delay proposals behind
+    /// other large messages.
     fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
         self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }

@@ -14,7 +14,8 @@ use crate::metrics::StreamGuard;
 use crate::outbox::QueuedMessage;
 use crate::streams::OpenError;
 
-/// The largest frame on a shared stream, in bytes. Larger ones get their own streams, so that they do not delay other messages.
+/// The maximum size in bytes of a frame on a shared stream, which is a long-lived stream that carries many small messages to one peer.
+/// Larger frames get their own streams, so that they do not delay other messages.
 pub(crate) const LARGEST: usize = 16 << 10;
 
 /// How long written messages are kept for resending. Pings detect a dead connection sooner than this.
@@ -33,10 +34,11 @@ const REOPEN_DELAY: Duration = Duration::from_millis(500);
 pub(crate) struct SharedStream {
     /// The peer's session number, which changes when the peer reconnects. The other fields are only valid for this session.
     session: Option<u64>,
-    /// The wire encoding that the peer accepts. It is learned by trying to open a shared stream, and is `None` until the peer has responded
-    /// to such an attempt in this session.
+    /// The wire format that the peer accepts. It follows from the protocol ID that the peer agrees to when this node tries to open the
+    /// long-lived stream. `None` until the peer has responded to such an attempt in this session.
     encoding: Option<Encoding>,
-    /// The open shared stream. While it is `None`, each message needs its own stream.
+    /// The long-lived stream that carries small messages to the peer, if it is open. While this is `None`, each message needs its own
+    /// stream.
     open: Option<Open>,
     /// When to next try opening the long-lived stream to the peer. `None` while it is open, or if the peer does not support such streams.
     offer_at: Option<Instant>,
@@ -44,7 +46,8 @@ pub(crate) struct SharedStream {
     written: VecDeque<(Instant, QueuedMessage)>,
 }
 
-/// A shared stream that the peer has accepted, with its encoding and its metrics guard.
+/// A newly opened long-lived stream for small messages to a peer. The tuple holds the negotiated wire format, the stream, and a guard that
+/// counts it in the open-streams metric until dropped.
 pub(crate) type Accepted = (Encoding, Stream, StreamGuard);
 
 struct Open {
@@ -101,15 +104,18 @@ impl SharedStream {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Handles a message that cannot be sent in the encoding currently assumed for the peer. If the peer's encoding is confirmed, drops the
-    /// message. Otherwise keeps the message until after the next attempt to open a stream, which negotiates the encoding.
+    /// Handles a message that cannot be expressed in Charon's wire format, which is the default until the peer's format has been
+    /// negotiated. If the peer's format is still unknown, keeps the message until after the next attempt to negotiate it. Otherwise drops
+    /// the message.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());
         }
     }
 
-    /// Writes a small message's frame to the shared stream. The outcome says whether the message needs its own stream instead.
+    /// Writes a message's frame to the long-lived stream that small messages share. Returns `Outcome::NeedsItsOwn` if the frame is too
+    /// large, the stream is not open, or the write fails or exceeds `deadline`. The caller must then open a separate stream for the
+    /// message.
     pub(crate) async fn write(
         &mut self,
         message: QueuedMessage,

@@ -32,14 +32,15 @@ use subprotocols::{Opener, Subprotocols};
 use traffic::Traffic;
 pub(crate) use traffic::{Arrivals, TrafficRecorder};
 
-/// A stream that a peer opened, with the slot that counts it towards the peer's stream limit.
+/// A stream that a peer opened, with the semaphore permit that counts it towards the peer's limit on open streams.
 pub(crate) struct Inbound {
     pub(crate) peer: PeerId,
     pub(crate) protocol: StreamProtocol,
     pub(crate) stream: Stream,
-    /// Dropped when the stream is done, which frees the slot for the peer's next stream.
+    /// The semaphore permit that counts this stream towards the peer's limit on open streams. Keep it until the stream is done.
     pub(crate) slot: Slot,
-    /// Records arriving messages as signs of life. `None` in a subprotocol, whose messages are too irregular to replace pings.
+    /// Records when messages arrive, which shows that the connection is alive so that it needs fewer pings. `None` for the streams of a
+    /// task that borrows the node's connections, such as a key ceremony, because its messages are too irregular for that.
     pub(crate) traffic: Option<TrafficRecorder>,
 }
 
@@ -74,8 +75,9 @@ pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// Whether the stream may be opened to a node whose key shares are older or newer than this node's. Such a connection only serves to
-    /// let the outdated node learn that its shares have expired.
+    /// Whether the stream may fall back to a *recovery link* if the peer has no regular connection. That is a connection to a node whose
+    /// key shares differ from this node's because one of the two missed a resharing. It only lets the outdated node learn that its shares
+    /// have been replaced.
     pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
@@ -88,7 +90,8 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// Returns a `Control` that opens streams to `peers` in the subprotocol `name`, over the same connections.
+    /// Returns a handle that opens streams to `peers` over the same connections, but for a separate task such as a key ceremony. Each
+    /// stream is labelled with `name`, the name of that task's subprotocol. `deadline` is how long a peer has to accept a stream.
     pub(crate) fn in_subprotocol(
         &self,
         name: &str,
@@ -98,8 +101,9 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams may also be opened to nodes whose key shares are older or newer than this node's. Such a connection only serves
-    /// to let the node with the older shares learn that they have expired.
+    /// Sets whether streams may fall back to a *recovery link* if a peer has no regular connection. That is a connection to a node whose
+    /// key shares differ from this node's because one of the two missed a resharing. It only lets the outdated node learn that its shares
+    /// have been replaced.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
@@ -107,8 +111,8 @@ impl Control {
     /// Opens a stream to a connected peer, offering `protocols` in order.
     ///
     /// A single protocol is negotiated together with the first bytes written, without an extra round trip. A rejection then only shows up
-    /// when the stream is read. But if this handle belongs to a side channel (`Subprotocol`), the call waits until the peer has accepted
-    /// the stream.
+    /// when the stream is read. But if `self` came from `in_subprotocol`, the call first sends the subprotocol's name, and waits for the
+    /// peer to accept or reject the stream.
     pub(crate) async fn open(
         &self,
         peer: PeerId,
@@ -167,7 +171,7 @@ impl StreamSlots {
     }
 }
 
-/// The behaviour that owns the streams of all connections.
+/// The libp2p `NetworkBehaviour` that opens outbound streams and accepts inbound streams on all connections.
 pub(crate) struct Behaviour {
     protocols: Arc<[StreamProtocol]>,
     limits: Limits,
@@ -177,9 +181,10 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// For each peer, the connection to a node whose key shares are older or newer than this node's. A peer keeps its ID when the keys are
-    /// reshared, so this can be a second node of the same operator. Streams on this connection only let the outdated node learn that its
-    /// shares have expired.
+    /// For each peer whose key shares are older or newer than this node's, the connection to it. One of the two nodes has missed a
+    /// resharing, and the connection serves only to tell it so.
+    ///
+    /// The same peer ID can also have a normal connection, if its operator runs both an old and a new node.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }
@@ -243,8 +248,8 @@ impl Behaviour {
         };
     }
 
-    /// Sets the connection to use for the recovery protocol, if the peer's key shares are older or newer than this node's. `None` clears
-    /// the choice.
+    /// Sets the connection to use for a peer whose key shares are older or newer than this node's. One of the two nodes has missed a
+    /// resharing, and this *recovery link* serves only to tell it so. `None` clears the choice.
     pub(crate) fn choose_recovery_link(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
             Some(connection) => self.recovery_links.insert(peer, connection),

@@ -1,7 +1,8 @@
-//! Subprotocols: named side channels on a running host's libp2p connections (docs/protocol/lanes.md).
+//! Subprotocols: named groups of streams that share a running node's libp2p connections, but are kept apart from its duty messages
+//! (docs/protocol/lanes.md).
 //!
-//! They let a second host, such as that of a key ceremony, reuse those connections. The host that owns the connections is called the
-//! *carrier*.
+//! They let another task, such as a key ceremony, talk to the peers without opening its own connections. The node's `Host`, which owns the
+//! connections, is called the *carrier*.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +17,11 @@ use crate::mapping::Mapping;
 use crate::streams::{Control, Inbound};
 use crate::visitors::Visitors;
 
-/// Maximum number of subprotocols open on one host.
+/// The maximum number of subprotocols that can be open at once. A subprotocol lets a task such as a key ceremony share the node's libp2p
+/// connections.
 pub(crate) const MAX_SUBPROTOCOLS: usize = 32;
-/// Maximum number of guests per host. Guests are subprotocol peers that are not in the cluster.
+/// The maximum number of *guests* that a node admits. A guest is a peer from outside the cluster, such as a joining operator, that may
+/// connect only for a task such as a key ceremony.
 pub(crate) const MAX_GUESTS: usize = 32;
 /// Maximum length of a subprotocol's name.
 const MAX_NAME: usize = 80;
@@ -29,9 +32,10 @@ const MAX_NAME: usize = 80;
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// A handle to an already running `Host`, whose identity key and connections this subprotocol reuses. If set, the subprotocol ignores
-    /// `listen`, `external`, `relays` and `refused` in its own `HostConfig`. If `None`, it opens its own connections, as it does for a
-    /// joining operator, who has no running node yet.
+    /// A handle to the running node's networking, whose identity key and libp2p connections are then reused. In that case, `listen`,
+    /// `external`, `relays` and `refused` in the accompanying `HostConfig` are ignored.
+    ///
+    /// If `None`, new connections are opened. This is for an operator who is joining the cluster, and has no running node yet.
     pub carrier: Option<Carrier>,
 }
 
@@ -46,8 +50,8 @@ impl Subprotocol {
     }
 }
 
-/// A handle that lets another host, such as a key ceremony's, open a side channel on a running host's connections. The handle does not keep
-/// the running host alive.
+/// A handle that lets another task, such as a key ceremony, open its own streams on a running node's libp2p connections. The handle does
+/// not keep the node's networking (its `Host`) alive.
 #[derive(Clone)]
 pub struct Carrier {
     pub(crate) id: PeerId,
@@ -55,8 +59,9 @@ pub struct Carrier {
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
-    /// Whether side channels opened through this handle also reach peers whose key shares are older or newer than this node's. See
-    /// [`Carrier::with_recovery_links`].
+    /// Whether this `Carrier` can also open streams to peers with older or newer key shares, because they or this node missed a resharing.
+    /// Such peers normally count as disconnected, and are reachable only over a *recovery link*, a connection that carries no duty
+    /// messages. See [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
 }
 
@@ -69,18 +74,18 @@ pub(crate) enum Request {
     Snapshot(oneshot::Sender<AddressSnapshot>),
 }
 
-/// The state of one subprotocol (a side channel on the host's connections): its name, stream protocols, peers and channels. It is kept by
-/// `Driver`, the task that owns the connections.
+/// The state of one subprotocol: a named side channel that reuses this node's libp2p connections, for example for a key ceremony. It is
+/// kept by `Driver`, the task that owns the connections.
 pub(crate) struct Opening {
     pub(crate) name: String,
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// The other peers, each with its index in the subprotocol and its addresses.
+    /// The other participants in this side channel, each with its index and addresses. Each side channel numbers its own participants.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
-    /// Whether this side channel also reaches peers whose key shares are older or newer than this node's. See
+    /// Whether this subprotocol also reaches peers with mismatched key shares, which happens when one side has missed a resharing. See
     /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
-    /// Publishes which of this subprotocol's peers are connected. The key is the peer's index in the subprotocol. The value is a session
-    /// number, which changes when the peer reconnects.
+    /// Publishes which peers are currently connected. The key is the peer's index from `peers`. The value changes whenever that peer
+    /// reconnects, so that watchers can detect a reconnect.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
     /// Cancelling this token closes the subprotocol.
     pub(crate) shutdown: CancellationToken,
@@ -92,14 +97,19 @@ impl Carrier {
         self.listening.clone()
     }
 
-    /// Returns a handle whose subprotocols also reach peers that have different key shares, because either they or this node missed a
-    /// resharing. Such peers normally count as disconnected (docs/protocol/recovery.md).
+    /// Lets the side channels opened through the returned `Carrier` also reach peers whose key shares do not match this node's.
+    ///
+    /// Key shares stop matching when one of the two nodes misses a resharing. Such a peer normally counts as disconnected
+    /// (docs/protocol/recovery.md).
     pub fn with_recovery_links(self) -> Carrier {
         Carrier { has_recovery_links: true, ..self }
     }
 
-    /// Lets this peer ID connect briefly to send queries, as a *visitor*. Call this before opening the side channel for those queries, and
-    /// list the visitor among that channel's peers. The visitor cannot use any other side channel.
+    /// Allows `id` to connect briefly as a *visitor*, although it is not a cluster node's peer ID. For example, a removed operator connects
+    /// this way to ask whether the cluster lock was replaced.
+    ///
+    /// Call this before opening the subprotocol that serves the visitor, and list `id` among that subprotocol's peers. The visitor cannot
+    /// use any other subprotocol.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }
@@ -111,7 +121,7 @@ impl Carrier {
         addresses.iter().flatten().map(Multiaddr::to_string).collect()
     }
 
-    /// Makes the host track the router's port mapping, and announce the addresses that result from it.
+    /// Makes this node watch `mapping`, the NAT port mapping on its router, and announce the mapped public addresses to its peers.
     pub async fn follow(&self, mapping: watch::Receiver<Mapping>) {
         // It fails only after the host has stopped.
         let _ = self.requests.send(Request::Follow(mapping)).await;
@@ -128,7 +138,8 @@ impl Carrier {
         self.request(Request::Snapshot).await
     }
 
-    /// Opens a subprotocol. The receiver gets the streams that peers open in it.
+    /// Starts a subprotocol: a named side channel on this node's existing connections, such as one for a key ceremony. Returns a receiver
+    /// for the channel's inbound streams from peers.
     pub(crate) async fn open(&self, subprotocol: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
         // If the caller gives up, nobody else could close the subprotocol.
         let guard = subprotocol.shutdown.clone().drop_guard();

@@ -1,5 +1,5 @@
-//! A fair lock that orders the large messages to a peer: they are written in the order of their tickets, whichever task
-//! runs first.
+//! A first-come, first-served lock for writing large messages to a peer. Each message takes a *ticket*, a place in the queue. Messages are
+//! then written in ticket order, regardless of which task is scheduled first.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,9 +8,11 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Messages of at least this many bytes are written to a peer one at a time, in order. If they were sent in parallel, all of them would
-/// arrive as late as the last one. The order matters in Charon's encoding: each vote repeats the proposed value, and the proposal must
-/// arrive before those votes (docs/protocol/wire.md 4.1).
+/// Messages of at least this many bytes are written to a peer one at a time, in order. If they shared the bandwidth instead, none would
+/// arrive until all were nearly sent.
+///
+/// The order matters in Charon's wire format. There, each QBFT vote repeats the whole proposed value, and the leader's proposal must arrive
+/// before the votes on it (docs/protocol/wire.md 4.1).
 pub(crate) const LARGE: usize = 128 << 10;
 
 /// A fair lock that is granted in the order in which tickets were issued. Clones share the lock.

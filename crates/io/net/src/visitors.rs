@@ -1,7 +1,7 @@
-//! Tracks *visitors*: peers that may connect briefly to send queries over a side channel (docs/protocol/recovery.md).
+//! Tracks *visitors*: nodes that may connect briefly to ask whether their cluster lock has been replaced (docs/protocol/recovery.md).
 //!
-//! A visitor has its own peer ID, so it is never mistaken for the same operator's node, which may be running too. Unlike other peers from
-//! outside the cluster, a visitor is never dialled, and cannot use this node as a relay.
+//! A visitor connects with a second peer ID, derived from its node key. It is thus never mistaken for the same operator's regular node,
+//! which may be running too. Unlike other peers from outside the cluster, a visitor is never dialled, and cannot use this node as a relay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,7 +56,8 @@ impl Visitors {
         admitted.map(|visitor| visitor.refused_until = now + visitor.rate.take(0, now)).is_some()
     }
 
-    /// Records a visitor's new connection. If that exceeds the limit, returns the oldest connection, which must be closed.
+    /// Records a new connection from a visitor, a node that connects briefly to send queries. If the visitor now has more than
+    /// `CONNECTIONS` connections, returns its oldest, which the caller must close.
     pub(crate) fn connected(
         &self,
         id: &PeerId,

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The number of live [`Vital`] guards.
+/// The number of live [`Vital`] guards. While it is above zero, a panic terminates the process.
 static VITAL: AtomicUsize = AtomicUsize::new(0);
 
 /// A guard that makes panics terminate the process. Once it is dropped they no longer do, because tasks may panic while their runtime shuts
@@ -17,7 +17,8 @@ impl Vital {
         Vital(())
     }
 
-    /// Returns true if any guard is alive, in which case a panic must terminate the process.
+    /// Returns true if any `Vital` guard is alive, which means that a node, key ceremony or relay is running. A panic must then terminate
+    /// the process, so that it does not carry on with a dead task.
     pub fn exists() -> bool {
         VITAL.load(Ordering::SeqCst) > 0
     }

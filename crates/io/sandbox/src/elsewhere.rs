@@ -1,4 +1,4 @@
-//! Stubs for the systems that do not support confinement.
+//! Stubs for platforms that do not support the process sandbox, which needs Linux on x86-64 or arm64.
 
 #![allow(clippy::missing_errors_doc, reason = "the system lacks the means")]
 
@@ -31,7 +31,8 @@ pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
 /// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process suspends itself.
 pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Does nothing, because this system has no confined processes.
+/// Does nothing, because this system does not support sandboxing. On Linux, this sends a heartbeat (the pulse) to a sandboxed child
+/// process.
 pub fn send_pulse(_child: u32) {}
 
 /// Always fails, because this system does not support sandboxing.
@@ -52,7 +53,7 @@ pub fn take_refused_calls() -> Vec<u32> {
     Vec::new()
 }
 
-/// Returns at once, because this system has no confined process to serve.
+/// Does nothing. On Linux, this function handles the file requests of a sandboxed process, but this system has no sandbox.
 pub fn serve(
     _socket: &OwnedFd,
     _right: impl Fn(&Path) -> Option<Right> + Sync,

@@ -63,7 +63,7 @@ fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<Stri
     }
 }
 
-/// Creates the socket pair that connects a broker with its confined process.
+/// Creates the socket pair that connects a sandboxed process to its broker, which runs in another process and opens files on its behalf.
 ///
 /// # Errors
 /// Fails if the system is out of resources.
@@ -113,10 +113,11 @@ pub fn detach(name: &CStr) -> io::Result<()> {
     Ok(())
 }
 
-/// Confines this process irreversibly. The process can still read the files beneath `readable`, and goes through the broker for all others.
+/// Sandboxes this process irreversibly. The process can still read the files beneath `readable`. Any other file access is sent as a request
+/// over `broker`, a socket to the unsandboxed process that checks and performs it.
 ///
 /// # Errors
-/// Fails if the system does not support confinement (see [`blocker`]). Also fails if the process has a second thread, because Landlock
+/// Fails if the system does not support the sandbox (see [`blocker`]). Also fails if the process has a second thread, because Landlock
 /// restricts only the calling thread.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
@@ -134,13 +135,13 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     filter::apply()
 }
 
-/// Forks this process, which must have only one thread. The child is confined, and returns from this function. The parent acts as the
-/// child's broker, and then exits with the child's status. `access_to` returns what the child may do with a path.
+/// Forks this process, which must have only one thread. The child is sandboxed, and returns from this function. The parent performs the
+/// child's file operations for it, and finally exits with the child's status. `access_to` returns what the child may do with a path.
 ///
-/// If the system does not support confinement, this function returns without forking.
+/// If the system does not support the sandbox, this function returns without forking.
 ///
 /// # Errors
-/// Fails if the system is out of resources, or if the child is killed or cannot be confined.
+/// Fails if the system is out of resources, or if the child is killed or cannot be sandboxed.
 pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if blocker()?.is_some() {
         return Ok(());

@@ -1,11 +1,11 @@
-//! The access rights that a broker can grant for a path.
+//! The kinds of access to a path that a sandboxed process can be granted.
 
 /// What a confined process may do with one path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
     /// Read the file, or list the directory.
     Read,
-    /// Create and list the directory.
+    /// The sandboxed process may create a directory at this path, and list its entries.
     Directory,
     /// Read and delete the file, but never create or change it.
     Delete,
@@ -13,6 +13,6 @@ pub enum Right {
     Append,
     /// Read, create, change and delete the file. Also rename it, if the new path has the `Write` right too.
     Write,
-    /// Connect to the local socket.
+    /// The sandboxed process may connect to the Unix socket at this path.
     Connect,
 }

@@ -6,14 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use parking_lot::RwLock;
 
-/// The signer name shown for a validator whose key share none of the node's signers holds.
+/// The name for an external validator client in messages to the operator. If none of the node's own signers has ever held a validator's key
+/// share, the messages list this client among the possible holders.
 pub const VALIDATOR_CLIENT: &str = "the validator client";
 
 /// Maps each validator to the signers that hold its key share. A signer is identified by its position in the order of preference.
 #[derive(Debug)]
 pub struct Assignment {
     names: Vec<String>,
-    /// The positions of the signers that hold each validator's key share.
+    /// For each validator, the signers that hold its key share, as indices into `names`. The preferred signer comes first.
     pub(crate) holders: RwLock<BTreeMap<GroupKey, Vec<usize>>>,
     /// The signer that most recently held each validator's key share, even if it has since lost the share.
     last: RwLock<BTreeMap<GroupKey, usize>>,
@@ -25,7 +26,8 @@ impl Assignment {
         Assignment { names, holders: RwLock::default(), last: RwLock::default() }
     }
 
-    /// Rebuilds the assignment. `validators_of` returns the validators of the signer at a given position.
+    /// Rebuilds the map from validators to the signers that hold their key shares. `validators_of(i)` must return the validators whose
+    /// shares the `i`th signer holds, in the order given to `new`.
     pub fn update(&self, validators_of: impl Fn(usize) -> BTreeSet<GroupKey>) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
         let mut last = self.last.write();
@@ -51,7 +53,7 @@ impl Assignment {
         self.holders.read().contains_key(key)
     }
 
-    /// Returns true if one of the signers has this name.
+    /// Returns true if `name` is among the signer names given to `new`, whether or not that signer holds any key shares.
     pub fn includes(&self, name: &str) -> bool {
         self.names.iter().any(|known| known == name)
     }
@@ -64,8 +66,8 @@ impl Assignment {
             .any(|holders| holders.iter().all(|position| names.contains(&self.names[*position])))
     }
 
-    /// Returns the name of the signer that should sign for a validator, for messages to the operator. If no signer has ever held its key
-    /// share, lists all signers and the validator client.
+    /// Returns the name of the signer that last held the validator's key share, for messages to the operator. If no signer has ever held
+    /// it, the right one is unknown. The result then names all signers and the validator client, joined with "or".
     pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().get(key) {
             return self.names[*position].clone();

@@ -13,12 +13,14 @@ use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
 
-/// The maximum number of signatures from the node's own keystores that are remembered as trusted until they are submitted. An evicted
-/// signature is simply verified like any other.
+/// The maximum number of partial signatures that `KeyTable::trust` remembers as made by this process, so that `KeyTable::verify` can skip
+/// them. A signature that has been evicted is verified like any other.
 const MOST_OWN: usize = 16_384;
 
-/// The capacity of the cache of decoded signatures, which takes 3 MiB including the hashed messages. An entry is removed when it is used.
-/// If the peers' signatures already suffice, this node's signature is never used, and stays cached until it is evicted. An evicted
+/// The capacity of the cache that keeps this node's partial signatures in decoded form, so that combining them with the peers' need not
+/// decode them again. A full cache takes 3 MiB, including the hashed messages.
+///
+/// An entry is removed when it is used. If the peers' signatures reach the threshold without it, it stays until it is evicted. An evicted
 /// signature is simply decoded again.
 const MOST_DECODED: usize = 4_096;
 
@@ -27,8 +29,8 @@ const MOST_DECODED: usize = 4_096;
 pub struct KeyTable {
     threshold: u8,
     validators: BTreeMap<GroupKey, StoredKeys>,
-    /// A cache of this node's partial signatures that were created or verified here. They are combined next, and decoding is much of that
-    /// work. An entry is only the decoded form of its bytes, and does not imply validity.
+    /// This node's partial signatures that it has created or verified, cached as decoded curve points. The cache speeds up combining them
+    /// with the peers' partial signatures, where decoding is much of the cost. Being in the cache does not imply that a signature is valid.
     decoded: Mutex<BTreeMap<SignatureBytes, Decoded>>,
     /// Signatures that this process has just created, with key shares that were checked against the lock. They need no verification.
     own: Mutex<BTreeSet<TrustedSignature>>,
@@ -57,7 +59,7 @@ struct Decoded {
 /// The public keys of one validator.
 #[derive(Debug)]
 pub struct ValidatorKeys {
-    /// The validator's own public key.
+    /// The validator's public key as it appears on chain, as opposed to the public key of one share.
     pub group: GroupPublicKey,
     /// The public keys of its shares, by share index minus one.
     pub shares: Vec<SharePublicKey>,
@@ -76,7 +78,8 @@ impl KeyTable {
         KeyTable { threshold, validators, decoded: Mutex::default(), own: Mutex::default() }
     }
 
-    /// Creates a table that decodes its keys lazily. The lock must be byte-identical to one that was verified at an earlier startup.
+    /// Creates a table of the public keys in a cluster lock, and decodes each validator's keys only on first use. Nothing is validated
+    /// here, so `lock` must be byte-identical to a cluster lock that was verified at an earlier startup.
     pub fn of_verified(lock: &Lock) -> KeyTable {
         let validators = lock.validators.iter().map(|validator| {
             let known = StoredKeys { shares: validator.shares.clone(), decoded: OnceLock::new() };
@@ -110,8 +113,8 @@ impl KeyTable {
         decoded.get_or_init(decode).as_ref()
     }
 
-    /// Marks signatures that this process has created as trusted, so that each skips verification once. Verifying costs more than signing,
-    /// and the combined signature is verified in any case.
+    /// Marks partial signatures that this process has created as trusted. The first time that `verify` sees one, it accepts it unchecked
+    /// and removes the mark. Verifying costs more than signing, and the combined signature is verified in any case.
     pub fn trust(&self, signatures: impl IntoIterator<Item = TrustedSignature>) {
         let mut own = self.own.lock();
         for signature in signatures {
@@ -122,8 +125,9 @@ impl KeyTable {
         }
     }
 
-    /// Records a signature that this node has just created with `share`, so that its next verification is skipped (see
-    /// [`trust`](KeyTable::trust)). Also caches the decoded signature and its hashed message, so that neither is computed again.
+    /// Records a partial signature that this node has just created with `share`, and returns its bytes. The next `verify` accepts it
+    /// unchecked (see [`trust`](KeyTable::trust)). Also caches the decoded signature and its signing root's hash-to-curve point, so that
+    /// neither is computed again.
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,
@@ -134,7 +138,8 @@ impl KeyTable {
         bytes
     }
 
-    /// Caches decoded signatures until they are combined.
+    /// Caches partial signatures as curve points, so that their bytes need not be decoded again when they are combined into a full
+    /// signature.
     fn cache_decoded(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
         let mut decoded = self.decoded.lock();
         for (bytes, signature) in signatures {

@@ -27,8 +27,8 @@ use self::request::Request;
 
 /// The maximum number of messages that are signed concurrently for one `SigningOrder`, which is a batch of messages to sign.
 pub(crate) const AT_ONCE: usize = 32;
-/// The maximum number of requests in flight across all signing orders. It exceeds the limit per order, so a long order does not block
-/// others.
+/// The maximum number of requests in flight to one remote signer. It exceeds the limit for a single batch of messages (`AT_ONCE`), so a
+/// large batch does not block others.
 const CONNECTIONS: usize = 64;
 /// The timeout for listing the signer's keys, and for other requests that no duty is waiting on.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,7 +61,8 @@ pub struct RemoteSigner {
     verifies: bool,
 }
 
-/// The lock's validators that appeared in the signer's most recent key lists.
+/// The cluster's validators for which the remote signer holds a key share or the whole key, according to its latest key list. Also keeps
+/// the shares from the list before that.
 #[derive(Debug, Default)]
 struct Listed {
     shares: BTreeSet<GroupKey>,
@@ -105,7 +106,9 @@ impl RemoteSigner {
         Ok(RemoteSigner { spec: spec.into(), verifies: false, ..signer })
     }
 
-    /// Creates a client for use by a command. It verifies each signature, and does not have the chain spec yet.
+    /// Creates a client for a one-off CLI command, as opposed to a running node. It verifies each signature that the remote signer returns.
+    ///
+    /// It has no chain spec, which deposits and registrations do not need. Call `learn` to set one before signing exits.
     pub(crate) fn for_command(
         config: &RemoteSignerConfig,
         validators: &[(GroupKey, ShareKey)],

@@ -13,7 +13,7 @@ use futures::future::join_all;
 
 use crate::{RemoteSigner, RemoteSignerConfig, Signers};
 
-/// The timeout for a signing order: a base time, and an extra time per message.
+/// The timeout for signing one batch of messages: a base time, and an extra time per message.
 const TIME_LIMIT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(50));
 
 /// The maximum number of causes that an error lists. A wrong passphrase produces one for each keystore.
@@ -89,10 +89,12 @@ impl ShareSigner {
         each.pop().ok_or(Error::SeveralNodes { places })
     }
 
-    /// Returns one signer for each node whose shares of all `wanted` validators are available.
+    /// Returns one `ShareSigner` for each node whose key shares for all `wanted` validators are in `sources`. There are several if
+    /// `sources` holds the shares of several nodes.
     ///
     /// # Errors
-    /// Fails if there is no such node, if a validator's whole key is found, or if a remote signer's settings are unusable.
+    /// Fails if there is no such node, or if a remote signer's settings are unusable. Also fails if `sources` holds a validator's full
+    /// private key, rather than just shares of it.
     pub async fn open_each(
         sources: &ShareSources,
         lock: &Lock,
@@ -155,7 +157,9 @@ fn until<M: Clone>(consent: &Consent<M>) -> Instant {
     Instant::now() + TIME_LIMIT.0 + TIME_LIMIT.1 * u32::try_from(consent.messages().len()).unwrap_or(u32::MAX)
 }
 
-/// Returns a signer for each node that has shares of all `wanted` validators, and a description of the locations searched.
+/// Searches the keystores and remote signers in `sources` for the key shares of the `wanted` validators. The shares found may belong to
+/// several cluster nodes, so this returns one `ShareSigner` for each node whose shares cover all of `wanted`. Also returns a description of
+/// the locations searched.
 async fn find(
     sources: &ShareSources,
     lock: &Lock,

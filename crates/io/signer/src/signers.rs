@@ -36,7 +36,8 @@ pub struct Signers {
 }
 
 impl Signers {
-    /// Creates the set from `signers`, given in order of preference, and assigns the validators to them.
+    /// Combines `signers`, given in order of preference, into one signer. Each validator is assigned to all the signers that currently hold
+    /// its key share.
     pub fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
         let assignment = Arc::new(Assignment::new(signers.iter().map(|signer| signer.name()).collect()));
         let signers = signers.into_iter().map(WatchedSigner::new).collect();
@@ -110,8 +111,11 @@ impl Signers {
         stream::iter(finished).chain(running).boxed()
     }
 
-    /// Signs `message`, a `SigningOrder` that contains exactly one message. Whenever a signer in `holders` fails or is slow, the request
-    /// also goes to the next signer. Returns the first signature or rejection.
+    /// Signs `message`, a `SigningOrder` that contains exactly one message. `holders` are the indices of the signers that have the key
+    /// share, and `at_once` limits how many messages are signed concurrently.
+    ///
+    /// If a signer fails or is slow, the request also goes to the next one. Returns the first signature, or the last error if all fail. But
+    /// if a signer refuses because signing is unsafe, as with slashing protection, that error is returned at once.
     async fn sign_message(
         &self,
         mut holders: Vec<usize>,

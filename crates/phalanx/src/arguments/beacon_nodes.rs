@@ -1,4 +1,4 @@
-//! The flags of `run` for using several beacon nodes, and their combined validation.
+//! The `phalanx run` flags for using several beacon nodes, and the checks that these flags are consistent with each other.
 
 use anyhow::{Context, ensure};
 use clap::Args;

@@ -112,7 +112,7 @@ pub(crate) struct BuilderFlags {
 }
 
 impl BuilderFlags {
-    /// Iterates over the builders from all arguments.
+    /// Iterates over every builder given in the command's `BUILDER` arguments. One argument can list several builders.
     pub(crate) fn all(&self) -> impl Iterator<Item = &NamedBuilder> {
         self.builders.iter().flat_map(|Secret(NamedBuilders(builders))| builders)
     }

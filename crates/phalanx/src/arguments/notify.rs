@@ -1,4 +1,4 @@
-//! Flags of the alerts, and of `phalanx notify`.
+//! The command-line flags that set where a node sends its alerts and heartbeats, and the arguments of `phalanx notify`.
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};

@@ -1,5 +1,8 @@
-//! Marks the flags that can turn a protection off. A flag is marked by adding it to one of the clap `ArgGroup`s defined here. A node can
-//! reuse the settings of its last start, but never reuses a value that turns a protection off.
+//! Marks the flags that can disable a safety feature, such as the sandbox or the doppelganger check. A flag is marked by adding it to one
+//! of the clap `ArgGroup`s defined here.
+//!
+//! A node can reuse the settings of its last start. The marks tell it which values it must never reuse, because they disable a safety
+//! feature.
 
 use clap::{ArgGroup, Command};
 

@@ -126,8 +126,10 @@ impl Signing {
         self.web3signer_url.iter().map(config).collect()
     }
 
-    /// Returns where a command finds the node's key shares. The identity key is optional, and only distinguishes this node's shares from
-    /// those of other nodes.
+    /// Returns the keystores and remote signers in which a command looks for the node's key shares.
+    ///
+    /// If the node's identity key can be loaded, its position in `lock` gives the node's share index. That index is only needed if shares
+    /// of several nodes are found.
     pub(crate) fn sources(&self, node: &NodeFiles, lock: &cluster::Lock) -> anyhow::Result<ShareSources> {
         let key = store::cluster_files::load_key(&node.private_key_file).ok();
         Ok(ShareSources {

@@ -1,4 +1,4 @@
-//! `phalanx backup` and `phalanx restore`.
+//! `phalanx backup` writes a node's key shares and configuration to a backup file. `phalanx restore` recreates the node from such a file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;

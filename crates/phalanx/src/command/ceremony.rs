@@ -101,7 +101,8 @@ pub(crate) fn journal(flags: &CeremonyFlags, usual: PathBuf) -> PathBuf {
     flags.journal_file.as_deref().map_or(usual, PathBuf::from)
 }
 
-/// Builds the options that all ceremonies share. The `ledger` and `fee_files` fields are only for cluster changes.
+/// Builds the options that all key ceremonies share. Leaves `Options::ledger` (access to the slashing DB) and `Options::fee_files` (fee
+/// recipient overrides) unset. The caller sets those if the ceremony changes an existing cluster.
 pub(crate) fn options(
     plan: Plan,
     journal_file: PathBuf,
@@ -232,7 +233,7 @@ pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
 }
 
 /// Returns a note to print after the suggested [`node_flags`]: omit `--validator-keys-dir` if another program does the signing. The note is
-/// empty if a keymanager address is given.
+/// empty if a keymanager address is given, because the suggested flags then already omit it.
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
         Some(_) => "",

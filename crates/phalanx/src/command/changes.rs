@@ -3,7 +3,8 @@
 //! To approve a change, a command verifies it, shows it, and prompts for confirmation. It then signs the approval and writes it to disk
 //! (`store::changes`), where the node finds it.
 //!
-//! **Never here:** the rules on who must approve what (`reconfiguration`), or connections to peers, which only the node has.
+//! **Never here:** this module does not decide who must approve a change, which is the job of `reconfiguration`. It also does not connect
+//! to peers, which only the running node does.
 
 mod builders;
 mod consent;
@@ -33,7 +34,8 @@ use self::consent::ConsentFlags;
 use crate::arguments::Suggest;
 use crate::terminal;
 
-/// Suggests a change and approves it.
+/// Runs `phalanx suggest`: proposes the cluster change in `arguments`, such as an exit or a new fee recipient, to the other operators. Also
+/// adds this operator's own approval.
 pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitCode> {
     match arguments {
         Suggest::ReplaceOperator { leaving, invite: flags } => invite::invite(flags, Some(leaving)),

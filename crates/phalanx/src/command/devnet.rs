@@ -122,7 +122,10 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     Ok(options)
 }
 
-/// Returns the exits to schedule. If none are given, a run on the embedded chain exits one validator.
+/// Returns the voluntary exits to schedule in the devnet, as pairs of validator index and slot.
+///
+/// If none are given, the default is to exit the highest-numbered validator halfway through the run. There is no default exit with an
+/// external beacon node, or with only one validator.
 fn exits(given: Vec<(u64, u64)>, options: &Options) -> Vec<(ValidatorIndex, Slot)> {
     if given.is_empty() && options.beacon_node.is_none() && options.validators > 1 {
         let last = options.validators.saturating_sub(1);

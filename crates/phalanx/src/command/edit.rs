@@ -242,7 +242,9 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
     PeerFlags { p2p_peers: peers.collect(), ..flags.clone() }
 }
 
-/// Describes the handover from the old key shares to the new ones, based on the new node's signing history.
+/// Returns a message that tells the operator in which epoch the new key shares take over from the old ones, and how to switch nodes.
+///
+/// The epoch comes from the slashing protection history file that the key ceremony wrote into `directory`, the new data directory.
 fn handover(directory: &Path) -> anyhow::Result<String> {
     let last = store::lock_rotation::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
     let last = last.context("the first epoch for the new key shares is missing")?;

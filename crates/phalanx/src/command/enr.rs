@@ -1,4 +1,4 @@
-//! `phalanx create enr` and `phalanx enr`.
+//! `phalanx create enr` generates a node's identity key and prints its ENR. `phalanx enr` prints the ENR of an existing key.
 
 use std::path::Path;
 use std::process::ExitCode;

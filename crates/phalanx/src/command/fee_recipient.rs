@@ -59,11 +59,12 @@ struct PartialRegistrations {
     share_index: u8,
     /// The fork version that identifies the network.
     fork_version: Version,
-    /// The registrations, signed with the share.
+    /// The validator registrations, each with a partial signature by the validator's key share number `share_index`.
     registrations: Vec<SignedValidatorRegistration>,
-    /// Set when only the gas limit changes. Such a change copies each validator's fee recipient from an existing registration, and this map
-    /// holds that registration's timestamp. An operator with a newer registration can then detect that the copied fee recipient is
-    /// outdated.
+    /// For each validator, the timestamp of the earlier registration from which its fee recipient was copied. An operator who has a newer
+    /// registration can then detect that the copy is outdated.
+    ///
+    /// Empty unless only the gas limit changes, since no fee recipient is copied otherwise.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }

@@ -81,7 +81,8 @@ fn has_targets(path: &Path) -> bool {
     targets.is_some_and(|all| all.iter().all(|target| target["labels"]["fleet_cluster"].is_string()))
 }
 
-/// Refuses to overwrite a file of another kind, which might be a key or the settings.
+/// Fails unless `path` is missing, empty, or accepted by `is_of_kind` as the kind of file that the caller is about to write. This avoids
+/// overwriting an unrelated file, such as a key or a config file. `kind` names the expected content in the error message.
 fn require_replaceable(path: &Path, kind: &str, is_of_kind: impl Fn(&Path) -> bool) -> anyhow::Result<()> {
     let is_free = path.metadata().map_or(true, |file| file.is_file() && file.len() == 0);
     ensure!(

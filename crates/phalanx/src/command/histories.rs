@@ -1,4 +1,5 @@
-//! Reads signing histories and checks them with the operator.
+//! Reads and merges slashing protection histories (EIP-3076 interchange files). Also warns about conflicting signatures in them, and asks
+//! the operator to confirm that validators without a history have never signed.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;

@@ -71,7 +71,8 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the hint to convert this directory of old keystores first, in a separate run.
+/// Returns the error hint for when the keystores from before a cluster change, in `directory`, cannot be re-encrypted along with the
+/// current ones. It tells the operator to re-encrypt the old ones first, in a separate run.
 fn convert_separately_hint(directory: &Path) -> String {
     format!(
         "the current keystores were not changed, because the old keystores could not be converted along with them. Convert the old \

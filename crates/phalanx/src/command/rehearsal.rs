@@ -58,7 +58,8 @@ pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Returns the command that submits a deposit file to the rehearsal chain used by the node in `data`.
+/// Returns the `phalanx rehearsal deposit` command line that submits the deposit `file` to the simulated chain. The chain's address comes
+/// from the beacon node setting in the data directory `data`.
 pub(super) fn payment(file: &str, data: &Path) -> String {
     let chain = settings::first_beacon_node(data).and_then(|url| url.socket_addrs(|| None).ok());
     // The chain prints addresses of IPv4, and `localhost` may have another one first.
@@ -66,7 +67,8 @@ pub(super) fn payment(file: &str, data: &Path) -> String {
     format!("phalanx rehearsal deposit {file}{}", chain.map(text::address_flag).unwrap_or_default())
 }
 
-/// Runs the rehearsal chain and prints its events, until a signal stops it.
+/// Runs the simulated chain of `phalanx rehearsal` and prints its events, until a signal stops it. `measured` is the benchmark of this
+/// machine that chose the slot duration, or `None` if the user set the duration.
 async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<ExitCode> {
     let stop = CancellationToken::new();
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));

@@ -16,16 +16,17 @@ use self::causes::Causes;
 use crate::arguments::Replay;
 use crate::terminal;
 
-/// The maximum number of lost blocks shown. `phalanx report --json` lists all of them.
+/// The maximum number of missed block proposals that `phalanx replay` prints. `phalanx report --json` lists all of them.
 const SHOWN_BLOCKS: usize = 10;
 
-/// Selects which parts of a recording are shown.
+/// Selects which parts of a node's recorded duty trace `phalanx replay` shows.
 struct Filter {
     duty: Option<Duty>,
     missed: bool,
 }
 
-/// Replays recordings step by step.
+/// Runs `phalanx replay`: replays the duty traces that a node has recorded, and prints what happened at each step of a duty, or why duties
+/// were missed.
 pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     let filter = Filter { duty: arguments.duty.as_deref().map(duty).transpose()?, missed: arguments.missed };
     let path = arguments.path.clone().unwrap_or_else(|| arguments.node.data().path(store::names::RECORD));
@@ -80,8 +81,10 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Describes the proposal timeline of each of the most recently missed blocks. The timelines come from the earnings database at `history`,
-/// which keeps them for a year. A duty trace only covers hours.
+/// Describes the most recently missed blocks, each with the timeline of the steps that the node took to propose it.
+///
+/// The timelines come from the earnings database at `history`, which keeps them for a year. The recordings that `phalanx replay` otherwise
+/// reads only cover hours.
 fn lost_blocks(history: &std::path::Path) -> Vec<String> {
     let read = earnings::Reader::open(history, store::clock::unix_now())
         .and_then(|reader| reader.steps_of_lost_blocks());
@@ -177,7 +180,8 @@ fn peers(peers: &[PeerIndex]) -> String {
     if numbers.is_empty() { "none".to_owned() } else { format!("peers {}", numbers.join(", ")) }
 }
 
-/// Formats the ledger's rejection, if any, as a suffix for the reason.
+/// Formats why the slashing DB refused to allow a signature, as ` (code: message)`, for appending to the reason why a duty was missed.
+/// Returns an empty string for `None`.
 fn said_by_ledger(rejection: Option<&slashing::Rejection>) -> String {
     rejection.map(|rejection| format!(" ({}: {rejection})", rejection.code())).unwrap_or_default()
 }
@@ -265,8 +269,10 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
     })
 }
 
-/// Returns a line of text for two kinds of event in the engine's `outputs`. One is a change in a chain split among the beacon nodes. The
-/// other is a change in how exposed the cluster is to a bug in a single client.
+/// Formats two kinds of event in the duty engine's `outputs` as lines of text:
+///
+/// - The cluster's beacon nodes start to disagree on checkpoints, switch sides, or agree again.
+/// - The cluster's client diversity risk changes, meaning the harm that a bug in a single client could do.
 fn review(outputs: &[Output]) -> Vec<String> {
     let mut overview = None;
     let mut lines = Vec::new();

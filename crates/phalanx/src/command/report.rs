@@ -281,8 +281,8 @@ fn missed_blocks(report: &Report) -> Vec<String> {
         .collect()
 }
 
-/// Returns a table with one row per builder: its number of blocks, and the total of its bids that were paid to the fee recipient. Only
-/// payments from the builder's stake count. The largest total comes first.
+/// Returns a table of what each builder has paid from its stake, as builders do for their bids from Gloas on. Each row has the builder's
+/// number of blocks and the total of those bids, with the largest total first. Bids that paid nothing to the fee recipient are left out.
 fn bids_from_stake(report: &Report) -> Vec<String> {
     let mut by_builder: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for fee in &report.fees {
@@ -300,7 +300,8 @@ fn bids_from_stake(report: &Report) -> Vec<String> {
     table("Builder|Blocks|Paid from stake", 1, rows.collect(), Some("fees"))
 }
 
-/// What each builder has promised to pay inside its payloads, and what it has paid. Builders that broke promises come first.
+/// Formats a table of what each builder promised to pay and what it paid. After Gloas, a bid may promise a payment inside the execution
+/// payload, which the protocol does not enforce. Builders with the most broken promises come first.
 fn promises(report: &Report) -> Vec<String> {
     let mut by_builder: BTreeMap<&str, Vec<&Fee>> = BTreeMap::new();
     for fee in &report.fees {
@@ -346,7 +347,8 @@ fn missing_parts(report: &Report) -> Vec<String> {
     late.into_iter().chain(gaps).collect()
 }
 
-/// Lists the losses by cause, largest first, and explains their reasons.
+/// Formats a table of lost rewards, largest first. Each row groups the duties that failed for the same reason, with the same operators
+/// absent. An explanation of each reason follows the table.
 fn losses(report: &Report) -> Vec<String> {
     let mut causes = by_cause(&report.losses, &report.operators);
     causes.sort_by_key(|cause| std::cmp::Reverse(cause.lost_gwei));
@@ -373,8 +375,8 @@ fn sums(name: &str, totals: &Totals) -> Vec<String> {
 
 /// Formats a table under the `|`-separated `heads`, with the first `left` columns left-aligned.
 ///
-/// If `whole_in` is set, only the first `ROWS` rows are shown, followed by a hint on how to see the rest. The hint is `--csv` with that
-/// table name, or `--json` if the name is empty.
+/// With `whole_in` set to `None`, all rows are shown. Otherwise the table is cut off after `ROWS` rows, and a hint says how to get the
+/// whole table: `--csv NAME` for `Some("NAME")`, or `--json` for `Some("")`.
 fn table(heads: &str, left: usize, mut rows: Vec<Vec<String>>, whole_in: Option<&str>) -> Vec<String> {
     if rows.is_empty() {
         return Vec::new();

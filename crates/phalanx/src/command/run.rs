@@ -131,7 +131,11 @@ fn restart(
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 
-/// Executes the program in `file` in place of this process, with the same command. Returns only on failure.
+/// Replaces this process with the program in `file`, keeping the command-line arguments and using `name` as `argv[0]`. Returns only on
+/// failure.
+///
+/// The new process is told whether `reason` was a clock jump. It also gets `verified`, the hash of a cluster lock whose wallet signatures
+/// it need not verify again.
 fn replace_process(
     file: &Path,
     name: &Path,
@@ -154,10 +158,11 @@ fn replace_process(
     anyhow::Error::new(command.exec()).context("failed to restart Phalanx; start it again manually")
 }
 
-/// Verifies the wallet signatures on the cluster definition in the lock, and returns the lock's hash.
+/// Verifies the wallet signatures on the cluster definition in the cluster lock, and returns the lock's hash. Returns `None` without
+/// verifying if `--no-verify` is set.
 ///
-/// Returns `None` without verifying if `--no-verify` is set. Also returns `None` if neither an execution node nor a custom network is
-/// given. The check then needs no extra inputs, so the node does it itself at startup.
+/// This separate check exists for signatures that need extra input: an execution node for smart-contract wallets, or a custom network's
+/// chain ID. If neither is configured, this returns `None`, and the node verifies the signatures itself at startup.
 pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     let wallets = &arguments.wallets;
     let has_means = wallets.execution_client_rpc_endpoint.is_some() || wallets.testnet.network().is_some();

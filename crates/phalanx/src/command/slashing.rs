@@ -1,4 +1,6 @@
-//! `phalanx slashing init|import|export|show|resume`.
+//! The `phalanx slashing` commands, which manage the slashing protection database. `init` declares that the validators have never signed.
+//! `import`, `export` and `show` transfer or print the signing history. `resume` cancels the key shares' expiry, or confirms that a
+//! restored node's shares are still current.
 
 mod brake;
 mod resume;
@@ -92,7 +94,8 @@ fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The lock's validators that the ledger does not know.
+/// Returns the cluster's validators that are not yet registered in the slashing protection database. If there is no database, that is all
+/// of them.
 fn undeclared(file: &NodeFiles, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
     let all = lock.validators.iter().map(|validator| validator.group_key);
     if !exists(&file.ledger())? {
@@ -183,7 +186,10 @@ fn known_spec(lock: &Lock, data: &DataDirectory) -> anyhow::Result<Option<eth::S
 /// epoch in which they take over.
 const EPOCHS_AHEAD: u64 = 64;
 
-/// Rejects a history that lies far in the future, if the chain's time is known. An import cannot be undone.
+/// Rejects an EIP-3076 signing history in which one of the cluster's validators signed more than `EPOCHS_AHEAD` epochs after the current
+/// epoch. Importing it would irreversibly stop that validator from signing until then.
+///
+/// The check is skipped if the chain config, and so the current epoch, is unknown.
 fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> anyhow::Result<()> {
     let Some(spec) = known_spec(lock, data)? else { return Ok(()) };
     let present = EpochClock::of(&spec).current_epoch();
@@ -207,8 +213,11 @@ fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> any
     Ok(())
 }
 
-/// Returns the genesis validators root of the ledger if it exists, or else of the lock's network. For an unknown network, uses the root in
-/// the history.
+/// Returns the genesis validators root to use for importing `history`. It comes from the first available of these sources:
+///
+/// 1. The existing slashing protection database.
+/// 2. The network of the cluster lock, if that is a known network.
+/// 3. The metadata of `history`.
 fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Result<Root> {
     if exists(&file.ledger())? {
         return Ok(open(file)?.genesis_validators_root());
@@ -260,7 +269,8 @@ fn complete(
     Ok(history)
 }
 
-/// Replaces share keys with group keys, because a cluster's validator client exports its history under share keys.
+/// Replaces each key share's public key in `history` with the public key of its validator (the group key). A validator client in a cluster
+/// holds only key shares, so it exports its history under their public keys.
 fn by_group_key(mut history: Interchange, lock: &Lock) -> Interchange {
     let shares = lock.validators.iter();
     let groups: BTreeMap<_, _> = shares

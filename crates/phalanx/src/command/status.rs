@@ -57,7 +57,8 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Dismisses the failures recorded for a slot. The node does not need to be running.
+/// Marks the duty failures recorded for `slot` as dealt with, so that `phalanx status` stops warning about them. The node does not need to
+/// be running.
 fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
     node.lock()?;
     let data = node.data();
@@ -85,7 +86,7 @@ fn why_no_status(node: &NodeFiles) -> Option<String> {
     before_first_epoch(node)
 }
 
-/// Prints the status of a node whose key shares have not taken effect yet.
+/// Prints the status of a node that has new key shares, but is waiting for the first epoch in which they may sign.
 fn waiting(title: &str, as_json: bool) -> anyhow::Result<ExitCode> {
     let verdict =
         serde_json::json!({ "level": "poor", "state": "starting", "title": title, "is_working": false });

@@ -1,7 +1,8 @@
-//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-headers` and `beacon-node-quorum`.
+//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`. If that list is overridden,
+//! for example by a flag over a config file, most such settings are dropped with a warning.
 //!
-//! If that list is overridden, for example by a flag over a config file, these settings are dropped with a warning. For compatibility with
-//! earlier releases, headers, fallbacks and spares from outside the node's directory are kept, also with a warning.
+//! Three of them only cause a warning and still apply, as in earlier releases: the headers, the fallback beacon nodes and the spare
+//! (rate-limited) ones. They too are dropped if they come from a file that Phalanx found by itself in the node's directory.
 
 use clap::Arg;
 
@@ -36,8 +37,9 @@ impl Settings {
         });
     }
 
-    /// Returns true if the setting `name` in `source` was meant for other beacon nodes than those in use. That happens when `source` lists
-    /// its own beacon nodes, but a higher-priority source overrides that list.
+    /// Returns true if the setting `name`, such as `beacon-node-headers`, belongs to a list of beacon nodes that is not in use. `source`
+    /// holds the settings from one place, such as a config file. The result is true if `source` also lists beacon nodes, but something of
+    /// higher priority, such as a flag, replaces that list.
     pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);

@@ -19,7 +19,8 @@ const DEFAULT: &str = ".charon";
 /// Default values do not count as set.
 struct Directory {
     path: PathBuf,
-    /// The `data-dir` that was given, if any. It may differ from the directory that contains the lock.
+    /// The value of `data-dir`, if it was set. It may differ from `path`, because setting `lock-file` can make the cluster lock's directory
+    /// the data directory.
     named: Option<PathBuf>,
     /// The directory in which earlier releases looked for any file whose path was not given.
     legacy: Option<PathBuf>,
@@ -106,7 +107,8 @@ impl Settings {
         Ok(Directory { path, named, legacy, has_named_files, is_chosen })
     }
 
-    /// Reads `phalanx.toml` in the node's directory. If that is the current directory, the file is treated as an ordinary config file.
+    /// Reads `phalanx.toml` in the node's directory. An invalid value in it is normally only a warning. But if the command runs in that
+    /// directory without `--config-file`, the file counts as the main config file, in which an invalid value is an error.
     fn read_node_file(&mut self, directory: &Path) -> anyhow::Result<()> {
         let own = directory.join(names::CONFIGURATION);
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
@@ -118,11 +120,11 @@ impl Settings {
 
     /// Returns the default for `validator-keys-dir`, if any.
     ///
-    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. But a node created by `phalanx
-    /// up` signs with its own keystores, so `run` defaults to those if both of these hold:
+    /// `phalanx run` normally has no default, because it leaves signing to a separate validator client. The exception is a node that
+    /// `phalanx up` set up to sign by itself. Its own keystores are the default if the operator selected its directory, through `data-dir`
+    /// or by running the command there.
     ///
-    /// - The operator selected that directory, through `data-dir` or by running the command in it.
-    /// - `repeats_last_start` is false. Otherwise the value in `last-start.toml` is used.
+    /// The exception does not apply if `repeats_last_start` is true, because the value saved at the node's last start is then used.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(

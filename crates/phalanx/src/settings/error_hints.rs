@@ -20,8 +20,8 @@ struct Place {
     lock: PathBuf,
     ledger: PathBuf,
     has_node: bool,
-    /// True if there is no sign that `directory` ever held a node. An error about a missing file is then reported as "no node here". A node
-    /// that has only lost its lock keeps the original error.
+    /// True if there is no sign that `directory` was ever a node's data directory. A missing-file error is then replaced with one that says
+    /// that there is no node here. False for a node that has only lost its cluster lock file, so the error still names that file.
     is_vacant: bool,
 }
 

@@ -83,8 +83,8 @@ impl Settings {
         self.offer(settings)
     }
 
-    /// Returns true if `path` is a config file that `phalanx up` wrote, and belongs to the cluster lock next to it. Always false for a
-    /// command that has no `--lock-file` flag.
+    /// Returns true if `path` is a config file that `phalanx up` wrote, its directory contains a cluster lock, and its `lock-file` setting
+    /// does not name a different lock. Always false for a command that has no `--lock-file` flag.
     pub(super) fn is_of_up(&self, path: &Path) -> bool {
         self.flag("lock-file").is_some()
             && path.with_file_name(names::LOCK).exists()
@@ -111,11 +111,11 @@ fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     })
 }
 
-/// Finds the path settings that `phalanx up` wrote for the node's own lock, identity key and keystores. Returns each setting's name with
-/// its file name.
+/// Finds the settings in a config file that point to the node's own cluster lock, identity key and keystores, as the setup command `phalanx
+/// up` wrote them. Returns pairs of setting name and file name, such as `lock-file` and `cluster-lock.json`.
 ///
-/// These paths are relative to the directory in which `up` ran. So if the node's directory is copied, the paths in the copy still point to
-/// the original directory.
+/// The caller should look for these files next to the config file. The written paths include the node's original directory, so they are
+/// wrong in a copy of that directory.
 fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
     let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
     let all = [

@@ -1,4 +1,4 @@
-//! Applies a fleet's shared settings and port assignments to a node whose directory is in that fleet.
+//! Applies shared settings and port assignments to a node in a fleet: a directory that holds one operator's nodes in several clusters.
 
 mod admission;
 
@@ -34,8 +34,11 @@ pub(crate) const OF_ONE_NODE: [&str; 12] = [
 ];
 
 impl Settings {
-    /// Reads the fleet's shared settings and this node's assigned ports, if the directory is in a fleet. The node's own config file takes
-    /// precedence over both. The ports are only defaults, so the values saved in `last-start.toml` also take precedence over the ports.
+    /// Reads the shared settings in `fleet.toml` and this node's assigned ports, if `directory` is part of a fleet (one operator's nodes in
+    /// several clusters).
+    ///
+    /// From highest to lowest, the precedence is: the node's own config file, `fleet.toml`, the values saved in `last-start.toml`, the
+    /// assigned ports.
     pub(super) fn read_fleet(&mut self, directory: &Path) -> anyhow::Result<()> {
         let Some((fleet, name)) = Fleet::around(directory) else { return Ok(()) };
         let path = fleet.settings_file();
@@ -95,11 +98,12 @@ fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
 
 /// The result of merging a backed-up `fleet.toml` into the current one.
 pub(crate) struct Merged {
-    /// The new content of `fleet.toml`: the settings found only in the backed-up file, followed by the text of the current file.
+    /// The text to write to `fleet.toml`, the settings that an operator's nodes share, when restoring a backup. It has the settings that
+    /// only the backup's copy contains, followed by the current file's text.
     pub(crate) text: String,
-    /// The settings that only the backup has.
+    /// The names of the settings that are in the backed-up `fleet.toml`, but not in the current one.
     pub(crate) added: Vec<String>,
-    /// The settings that have a different value in the backup. They keep their current value.
+    /// The settings whose value in the backed-up `fleet.toml` differs from that in the current file. The current value is kept.
     pub(crate) differing: Vec<String>,
 }
 

@@ -19,7 +19,8 @@ use crate::arguments::values::{Eth, Gas, Gwei, IndexOrAll, NamedBuilders, Operat
 
 #[derive(Clone, Copy)]
 enum Outcome {
-    /// The value is accepted and displays as this text. `HOME` stands for the home directory.
+    /// The test expects the flag to accept the input, and the parsed value to display as this string. `HOME` in the string stands for the
+    /// path of the home directory.
     Means(&'static str),
     /// The value is accepted with a warning that contains this text.
     Doubted(&'static str),
@@ -27,8 +28,9 @@ enum Outcome {
     Refused(&'static str),
 }
 
-/// Sample values for one kind of flag, with their expected outcomes. The first must be a plain, valid value. `KEY` stands for the hex
-/// digits of a public key.
+/// Test cases for flags that take the same type of value, such as a URL or a duration. Each pairs an input with whether it should be
+/// accepted, warned about or rejected. The first must be a plain, valid value. The test replaces the text `KEY` with the hex digits of a
+/// public key.
 type Table = &'static [(&'static str, Outcome)];
 
 const SERVICE: Table = &[
@@ -179,11 +181,10 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// The flags that are exempt from this module's tests with sample values. They take plain numbers, free text, or values with a parser of
-/// their own.
+/// The flags that this module does not test, because they take plain numbers, free text, or values with a parser of their own.
 ///
-/// Every other flag must have a kind, such as URL or duration, for which the function `tables` returns samples. Add a flag here only if no
-/// kind fits.
+/// Every other flag must take a type of value, such as a URL or a duration, for which `tables` returns test cases. Add a flag here only if
+/// none of those types fits.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \

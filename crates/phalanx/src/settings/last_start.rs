@@ -32,23 +32,24 @@ use crate::arguments::protections;
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The alert flags, which `up` always reuses from `last-start.toml`, because nobody notices when alerts stop.
+/// The alert flags, which `phalanx up` always reuses from the node's last start. Nobody would notice if alerts stopped because the operator
+/// forgot to repeat these flags.
 ///
-/// The other saved settings are reused only if the new start sets no beacon node. A start that sets one is taken to have a complete
-/// configuration of its own.
+/// By contrast, the other saved settings are reused only if the new start does not set a beacon node.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
-/// Flags whose default is a file in the node's directory.
+/// Pairs of a flag and its default file name, for the slashing DB and the fee recipient overrides. By default, both files are next to the
+/// cluster lock.
 const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
     /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse. Returns
-    /// true if it applied all of them, apart from the exceptions in `reuses`.
+    /// true if they serve as the command's base configuration.
     ///
-    /// Returns false if the file is missing or unreadable. Also returns false if the command starts the node and a beacon node is already
-    /// set, because the given settings then count as complete. In that case, `up` still applies the saved alert flags, and flags that await
-    /// migration from 0.7.0.
+    /// Returns false if the file is missing or unreadable. Also returns false if the command starts the node and has been given a beacon
+    /// node, which is taken to mean a whole new configuration. Even then, `phalanx up` reuses the saved alert flags, and any flags that
+    /// still await migration from release 0.7.0.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -159,10 +160,10 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Returns true if a value from `last-start.toml` is no longer in effect, and the operator may not have intended that. A typical case
-    /// is a flag that was passed at the last start and left out this time.
+    /// Returns true if the operator may have lost a setting by accident: its value in `last-start.toml` no longer applies, and nothing
+    /// shows that this was intended. A typical case is a flag that was passed at the last start and left out this time.
     ///
-    /// Overriding or clearing the value counts as intended. So does editing the config file that supplied it.
+    /// Returns false if the operator gave a new or empty value, or edited the config file that supplied the old one.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
         let Some(flag) = self.flag(name) else { return false };
         let is_replaced = self.given(name).is_some_and(|setting| {

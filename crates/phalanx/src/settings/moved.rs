@@ -14,7 +14,8 @@ use super::last_start::record::{mark_restored, with_unmigrated_flags};
 use super::value::is_path;
 use crate::arguments::Arguments;
 
-/// Path flags that a restore drops without a warning, because the restored files are at the default locations.
+/// Path settings that `phalanx restore` removes from the backed-up config files without a warning. They are not needed, because the files
+/// are restored to their default locations.
 const DEFAULTS: [&str; 4] = ["data-dir", "config-file", "slashing-ledger-file", "overrides-file"];
 
 /// Flags that a restore drops, because they would skip a safety check on the restored node.
@@ -48,11 +49,12 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves machine-specific addresses from `phalanx.toml` (`own`) back into `last-start.toml`, when a backup is restored. This affects only
-/// the lines that the upgrade from 0.7.0 wrote. Returns the flags that could not be moved and are lost.
+/// Moves machine-specific addresses from the text of `phalanx.toml` (`own`) back to that of `last-start.toml`, when a backup is restored.
+/// This affects only lines that the automatic upgrade from 0.7.0 wrote. Returns the names of the settings that are lost because
+/// `last_start` is missing or invalid.
 ///
-/// As in 0.7.0, `phalanx up` then reuses the addresses only if no flag, variable or config file sets a beacon node. Setting one suggests
-/// that the node may have moved to another machine.
+/// The addresses may be wrong on a new machine. In `phalanx.toml` they would always apply, whereas in `last-start.toml` they are dropped if
+/// the operator starts the node with a beacon node setting.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };
     let (text, addresses) = without_machine_addresses(own);
@@ -81,8 +83,11 @@ fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     }
 }
 
-/// Rewrites a config file so that all paths point into the restored directory, preserving comments and order. Returns the new text and the
-/// keys that were dropped, or `None` if the text is not valid TOML.
+/// Rewrites a backed-up config file so that its paths point into the data directory that is being restored, preserving comments and order.
+/// `place_of` returns a setting's new path. Path settings without a new path are dropped, and so are settings that would skip a safety
+/// check.
+///
+/// Returns the new text and the dropped keys to warn about, or `None` if the text is not valid TOML.
 pub(super) fn adapted(
     text: &str,
     place_of: impl Fn(&str) -> Option<String>,

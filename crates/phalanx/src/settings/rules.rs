@@ -4,30 +4,34 @@ use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// Marks a command that starts the node, or checks its startup settings.
+    /// Marks a command that starts the node or checks its startup settings, such as `phalanx run`.
     ///
-    /// If no flag, variable or config file sets a beacon node, the command reuses the settings in `last-start.toml`. Otherwise the given
-    /// settings count as complete, and the saved ones are dropped with a warning.
+    /// Such a command reuses the settings of the node's last start only if no flag, environment variable or config file sets a beacon node.
+    /// If one does, the given settings count as complete, and the saved ones are dropped with a warning.
     StartsNode,
-    /// Marks a command that ignores keystore settings in Charon's environment variables and config files. Docker Compose files set those
-    /// for other commands. If `phalanx run` used them, the node would sign alongside its validator client.
+    /// Marks a command, such as `phalanx run`, that ignores keystore settings in Charon's environment variables and config files.
+    ///
+    /// A Charon setup may have those settings for its other commands, for example in a Docker Compose file. If `phalanx run` used them, it
+    /// would sign with the same key shares as the setup's validator client.
     TakesNoKeystoresFromCharon,
-    /// For flags that an earlier release ignored, an invalid value is only a warning.
+    /// Marks a command, such as `phalanx run`, that treats an invalid value for certain flags as a warning instead of an error. These are
+    /// the flags that an earlier release ignored, such as `--p2p-relays`, so a leftover value must not stop the node from starting.
     ExcusesOnceIgnoredFlags,
     /// An unreadable `phalanx.toml` in the node's directory is an error instead of a warning.
     NeedsNodeFile,
-    /// If `data-dir` is set, a `lock-file` or `private-key-file` setting that spells out the default path in `.charon` is treated as unset.
-    /// The command then uses the file in the data directory.
+    /// If `data-dir` is set, the command ignores a `lock-file` or `private-key-file` whose value is just the default path, such as
+    /// `.charon/cluster-lock.json`. It uses the file in `data-dir` instead.
     DropsDefaultPaths,
-    /// The command always uses `data-dir`, whether it comes from a flag, an environment variable or a config file.
+    /// Marks a command, such as `phalanx up`, that always honours `data-dir` from an environment variable or a config file.
     ///
-    /// Other commands ignore the variable and the config key if the default data directory contains a node, because earlier releases did
-    /// so.
+    /// Other commands ignore those two sources if the default directory, `.charon`, contains a cluster lock, as earlier releases did. The
+    /// `--data-dir` flag applies either way.
     AlwaysTakesDataDir,
-    /// The directory given with `--data-dir` must exist. The command can run without a cluster lock, so a mistyped path would not make it
-    /// fail. It would fall back to default settings, which may point at a different node.
+    /// The directory given with `--data-dir` must exist. This rule is for commands that work without a cluster lock, such as `phalanx
+    /// status`. With a mistyped path, they would otherwise use the default settings, which may point at a different node.
     NeedsNamedDirectory,
-    /// The command fails if `data-dir` from a variable or a file points to one node while the default directory contains another.
+    /// The command fails if it is ambiguous which node is meant: an environment variable or a config file sets `data-dir` to one node,
+    /// while the default directory, `.charon`, contains another. The operator must then choose with `--data-dir`.
     RefusesTwoNodes,
     /// If the command is given a cluster file as an argument, it ignores the local node's settings. The file may belong to a different
     /// cluster or network.
@@ -35,21 +39,25 @@ pub(super) enum Rule {
     /// The command sets up a node, so the data directory need not contain one yet. It also gets two defaults: the node listens on the
     /// standard P2P port, and signs with its own keystores.
     SetsUpNode,
-    /// The command assumes that the node will be started with `phalanx up`, and uses that command's defaults (see `SetsUpNode`). The rule
-    /// has no effect in these cases:
+    /// Marks `phalanx check`, which assumes that the node will be started with `phalanx up`. So by default, it checks a node that listens
+    /// on the standard P2P port and signs with its own keystores.
     ///
-    /// - The settings in `last-start.toml` are reused.
+    /// The assumption is dropped in any of these cases:
+    ///
+    /// - The settings of the node's last start are reused from `last-start.toml`.
     /// - `lock-file` or `private-key-file` is set.
     /// - The data directory looks like Charon's.
     AssumesSetUp,
-    /// If the node was last started by `phalanx up`, the command uses the same default settings as `up`.
+    /// Marks `phalanx check` and `phalanx config check`, which use the defaults of `phalanx up` if the node was last started with `up`.
+    /// With those defaults, the node listens on the standard P2P port and signs with its own keystores.
     FollowsLastStart,
     /// The command accepts and ignores the flags of Charon's `create dkg` that are listed in `IGNORED_BY_DKG`. Commands that run a node
     /// have their own list, `IGNORED`, for the flags of Charon's `run`.
     IgnoresCeremonyFlags,
 }
 
-/// The commands that each rule applies to. A command's name also covers its subcommands.
+/// Each `Rule`, a special case in how settings are resolved, with the `phalanx` commands that follow it. A command's name also covers its
+/// subcommands.
 const COMMANDS: [(Rule, &[&str]); 13] = [
     (Rule::StartsNode, &["run", "up", "config check"]),
     (Rule::TakesNoKeystoresFromCharon, &["run", "config check"]),

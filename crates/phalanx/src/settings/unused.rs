@@ -66,8 +66,10 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
     ("execution-client-rpc-endpoint", "wallets sign later; see phalanx cluster sign"),
 ];
 
-/// Pairs of a node setting and another setting without which it has no effect. The limits on builder bids are not listed as needing
-/// `builder-api`, because the peers or the cluster's builder list can also turn bids on.
+/// Pairs `(setting, prerequisite)`, where the node setting has no effect unless the prerequisite is also set.
+///
+/// The limits on builder bids are deliberately absent. They can apply without `builder-api`, because this node may also get bids through
+/// its peers' settings, or from builders that the cluster has agreed on.
 const NEEDS: [(&str, &str); 9] = [
     ("builder-urls", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
@@ -162,7 +164,7 @@ impl Settings {
         }
     }
 
-    /// Reports the settings of `phalanx up` that only matter until the cluster exists.
+    /// Warns the operator about settings that have no effect, because they apply only while `phalanx up` is setting up a new cluster.
     fn report_set_up_settings(&mut self) {
         let lock = self.path("lock-file").filter(|lock| lock.exists() && self.is_one_of(&["config check"]));
         if self.is_like_up && lock.is_none() {
@@ -195,8 +197,11 @@ impl Settings {
         }
     }
 
-    /// Reports an unknown or invalid setting that the command ignores. Only config file lines are also recorded in `mistakes`, because
-    /// compose files and Kubernetes set unrelated variables with the same prefix.
+    /// Warns about an unknown or invalid setting that the command ignores. If it comes from a config file, also records it in `mistakes`,
+    /// the list of lines that the operator should fix.
+    ///
+    /// Environment variables are not recorded there, because Docker Compose files and Kubernetes set unrelated ones that also start with
+    /// `PHALANX_` or `CHARON_`.
     pub(super) fn report_mistake(&mut self, origin: &Origin, warning: String) {
         if origin.is_operators_file() && !self.mistakes.contains(&warning) {
             self.mistakes.push(warning.clone());

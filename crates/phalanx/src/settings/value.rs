@@ -25,11 +25,12 @@ use crate::errors::wrong_usage;
 /// node from starting.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
-/// A node flag that cannot be turned off with an empty value, since that would open the validator API to any client.
+/// The name of the flag for the CA file that validator clients' TLS certificates are checked against. An empty value does not turn the
+/// check off, since that would open the validator API to any client.
 pub(super) const CLIENT_CA_FILE: &str = "vc-tls-client-ca-file";
 
-/// The execution client flag. An invalid value is only a warning, because earlier releases accepted any address and most commands never use
-/// it.
+/// The name of the flag for the execution client's RPC URL. An invalid URL causes a warning instead of an error, because earlier releases
+/// accepted any value, and most commands never contact the execution client.
 const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
 
 /// Flags whose command-line value is used verbatim, even if it is empty.
@@ -122,14 +123,16 @@ impl Settings {
         Ok(())
     }
 
-    /// Leaves a setting unset because its value is empty, or fails if that would be unsafe. An empty value from an environment variable or
-    /// a config file is ignored with a warning.
+    /// Handles a setting whose value is empty, by leaving it unset or failing. An empty environment variable or config value is ignored
+    /// with a warning.
     ///
-    /// On the command line, the flags of `phalanx run` may be empty, because service files turn features off that way. Global flags and
-    /// `--consensus-protocol` may be empty too.
+    /// An empty flag is normally an error, because it may come from an unset shell variable. Using the default could then broadcast an exit
+    /// instead of saving it, or open the validator API to any client.
     ///
-    /// Any other empty flag is an error, and so is an empty `--data-dir` or `--vc-tls-client-ca-file`. The value may come from an unset
-    /// shell variable. Using the default could then broadcast an exit instead of saving it, or open the validator API to any client.
+    /// But service files turn features off with empty flags. So these may be empty:
+    ///
+    /// - Global flags and the flags of `phalanx run`, except for `--data-dir` and `--vc-tls-client-ca-file`.
+    /// - `--consensus-protocol`.
     fn leave_unset(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {
@@ -259,7 +262,8 @@ fn continues(address: &str, rest: &str) -> bool {
     (after_scheme.contains('?') || is_in_password) && !begins_address(&with_scheme(first))
 }
 
-/// Runs the flag's value parser on this value. Returns the result under the ID `value`, or the parser's error message.
+/// Parses `value` with the flag's clap value parser, or returns the parser's error message. In the returned `ArgMatches`, the argument's ID
+/// is always `"value"`, whatever the flag is called.
 pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
     let name = flag.get_long().unwrap_or("value").to_owned();
     let word: std::ffi::OsString = [format!("--{name}=").as_ref(), value].into_iter().collect();

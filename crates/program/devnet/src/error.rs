@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use url::Url;
 
-/// An error that prevents a devnet or a rehearsal from starting or continuing.
+/// An error that prevents a devnet, or the local test cluster of `phalanx rehearsal`, from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options contradict each other or have impossible values.
@@ -55,10 +55,11 @@ pub enum Error {
         /// Why the request failed.
         why: String,
     },
-    /// The rehearsal chain did not respond, or rejected a request.
+    /// The local test chain of `phalanx rehearsal` did not respond, or rejected a request.
     #[error("{0}")]
     Rehearsal(String),
-    /// The crash sweep test tool could not attach `strace` to a node or inject a disk fault, or the node did not start or exit as expected.
+    /// An error in `cargo xtask crash-sweep`, the test that kills a node at every system call. It could not attach `strace` or inject a
+    /// disk fault, or the node did not start or exit as expected.
     #[error("{0}")]
     Tracing(String),
     /// The run was interrupted before its first slot.

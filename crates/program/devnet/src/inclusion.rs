@@ -27,14 +27,15 @@ pub struct Inclusion {
 pub struct ExpectedDuty {
     /// The validator that has the duty.
     pub validator: ValidatorIndex,
-    /// An attester's committee index, or a position in the sync committee. 0 for a proposer.
+    /// For an attestation, the index of the validator's committee. For a sync committee signature, the validator's position within that
+    /// committee. For a block proposal, 0.
     pub position: u64,
     /// Whether a block has included the duty.
     pub is_included: bool,
 }
 
 impl Inclusion {
-    /// Creates an empty tracker.
+    /// Creates a tracker of which duties the chain's blocks have included. It starts with no duties and no blocks.
     pub fn new(spec: &Spec) -> Inclusion {
         Inclusion {
             slots_per_epoch: spec.slots_per_epoch,
@@ -67,7 +68,8 @@ impl Inclusion {
         self.blocks.insert(block.slot(), block);
     }
 
-    /// Drops everything before `slot`, except exits.
+    /// Drops the tracked blocks and attestations from before `slot`, and the expected duties of earlier epochs. Included exits are not
+    /// tracked by slot, and are kept.
     pub fn forget_before(&mut self, slot: Slot) {
         self.duties = self.duties.split_off(&self.epoch_of(slot));
         self.blocks = self.blocks.split_off(&slot);

@@ -15,7 +15,8 @@ const MOST_SIGNATURES: u32 = 1_000;
 /// parallel cause bursts of load.
 const PROBES_BESIDE_TESTS: u32 = 8;
 
-/// The maximum factor by which a time limit is scaled up from the reference machine.
+/// The maximum factor by which `measure_time_for` lengthens its estimate on a slow machine. The baseline is a machine that signs at
+/// `REFERENCE_RATE`.
 const GREATEST_SLOWNESS: f64 = 6.0;
 
 /// Signatures created and verified per second on the reference machine, which has two idle CPUs.
@@ -31,7 +32,8 @@ const MOST_THREADS: usize = 4;
 /// time that they need, because a shared machine may be slower during the run than during the benchmark.
 const UNOPTIMISED_SLOT_MS: f64 = 8_000.0;
 
-/// The slot duration that four optimised nodes with 32 validators can keep up with on the reference machine.
+/// The slot duration that four nodes with 32 validators can keep up with when compiled with optimisations. It applies to the benchmark's
+/// baseline, a two-CPU machine that signs at `REFERENCE_RATE`.
 const OPTIMISED_SLOT_MS: f64 = 3_000.0;
 
 /// Slot durations are rounded up to a multiple of this, so that benchmark noise rarely changes them.
@@ -58,10 +60,11 @@ impl Pace {
         Pace::at_rate(measure_rate(), usual_ms * work, least_slot_ms)
     }
 
-    /// Benchmarks this machine, and picks a slot duration for a test cluster. `reference_ms` is the slot duration that the cluster needs on
-    /// the reference machine when using one of its two CPUs. The result is never shorter than `reference_ms`.
+    /// Benchmarks this machine, and picks a slot duration for a test cluster that runs alongside other tests. Those cause short bursts of
+    /// load, so the best of several benchmarks is used.
     ///
-    /// Other tests cause short bursts of load, so the best of several benchmarks is used.
+    /// `reference_ms` is the slot duration that the cluster needs on one CPU of the benchmark's reference machine. The result is scaled up
+    /// for a slower machine, and is never less than `reference_ms`.
     pub fn measure_beside_tests(reference_ms: u64) -> Pace {
         let probe = || Pace::at_rate(measure_rate(), reference_ms as f64 / 2.0, reference_ms);
         let mut best = probe();
@@ -74,8 +77,8 @@ impl Pace {
         best
     }
 
-    /// Picks the slot duration for a machine that creates and verifies `rate` signatures per second. `reference_ms` is the duration needed
-    /// at `REFERENCE_RATE`, and is scaled accordingly.
+    /// Picks the slot duration for a machine that creates and verifies `rate` signatures per second. `reference_ms` is the slot duration
+    /// that the cluster needs on a machine that manages `REFERENCE_RATE`. A slower machine gets proportionally longer slots.
     fn at_rate(rate: f64, reference_ms: f64, least_slot_ms: u64) -> Pace {
         let needed_ms = (reference_ms * REFERENCE_RATE / rate) as u64;
         let slot_ms = needed_ms.min(LONGEST_SLOT_MS).next_multiple_of(STEP_MS).max(least_slot_ms);

@@ -1,4 +1,5 @@
-//! A client for the control API of a rehearsal chain, which runs in another process.
+//! A client for the control API of the local test chain that `phalanx rehearsal` runs in another process. It can submit deposits, for
+//! example, or have a validator slashed.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -47,7 +48,8 @@ pub async fn slash(chain: SocketAddr, validator: u64) -> Result<(), Error> {
         .await
 }
 
-/// Fetches the chain's report on the rehearsal's validators and their duties so far.
+/// Fetches a report on the validators' statuses and duties so far from the local test chain of `phalanx rehearsal`, which listens at
+/// `chain`.
 ///
 /// # Errors
 /// [`Error::Rehearsal`]: the chain does not respond.

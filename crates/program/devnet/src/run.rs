@@ -117,14 +117,14 @@ struct Run {
     unsigned_data: Arc<UnsignedDataLog>,
     stalls: Vec<(Slot, Duration)>,
     wait_meter: WaitMeter,
-    /// The CPU scheduling delays measured in each slot in which the machine was too busy to keep up.
+    /// For each slot in which the machine was overloaded, how long the nodes waited for a CPU and how late the devnet's main loop woke up.
     delays: BTreeMap<Slot, Delay>,
     replacement: Option<Replacement>,
     _relay: Option<Relay>,
     /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
-    /// The files of clusters that have been replaced. Dropping them would delete the first cluster's directory, which also contains the
-    /// directories of the later clusters.
+    /// The files of the clusters from before each operator replacement. They are kept because the first `Files` may own a temporary
+    /// directory, which is deleted on drop and also contains the later clusters' directories.
     previous: Vec<Files>,
 }
 
@@ -318,8 +318,8 @@ impl Run {
 
     /// Measures how much an overloaded machine delayed a slot. `due_ns` is when the devnet's main loop should have woken up.
     ///
-    /// A late wake-up counts as overload only if `has_slept` is true. If the loop never slept, a slow beacon node may have held it up
-    /// instead.
+    /// `has_slept` says whether the loop finished its work in time to sleep until then. If not, its lateness does not count as overload,
+    /// because it may have been waiting for a slow beacon node.
     fn measure_delay(
         &mut self,
         slot: Slot,
@@ -365,7 +365,8 @@ impl Run {
         Ok(())
     }
 
-    /// Advances the replacement of the last operator. Called once per slot.
+    /// Takes the next step in replacing the highest-numbered operator with a new one, if `options.replace` asks for that. The steps are to
+    /// run the key ceremony, start the new cluster and stop the old one. Called once per slot.
     async fn replace(
         &mut self,
         options: &Options,

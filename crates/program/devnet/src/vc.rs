@@ -102,7 +102,7 @@ struct Session {
 }
 
 impl ValidatorClient {
-    /// Starts a client.
+    /// Spawns the validator client as a background Tokio task, and returns a handle to it.
     pub fn start(config: ValidatorClientConfig) -> ValidatorClient {
         let session = Arc::new(OnceLock::new());
         let ended = CancellationToken::new();
@@ -180,7 +180,7 @@ impl Session {
         self.spec.genesis.genesis_time.saturating_add_signed(self.clock.now_ns() / 1_000_000_000)
     }
 
-    /// The validators and their keys.
+    /// Returns the validators that this client signs for, by index, with the public keys by which its node refers to them.
     fn validators(&self) -> BTreeMap<ValidatorIndex, PublicKeyBytes> {
         self.client.duties().validators()
     }

@@ -31,9 +31,10 @@ const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
 pub struct Payments {
     /// The epoch in which the rewards were paid.
     pub epoch: Epoch,
-    /// The root of the last block up to the end of the epoch. It determines all other fields, so it changes whenever a reorg affects them.
+    /// The root of the latest block at the end of the epoch. It identifies the chain on which these rewards were paid, so any reorg that
+    /// changes them also changes this root.
     pub anchor: Root,
-    /// The epoch's blocks, by slot.
+    /// The canonical blocks of `epoch`, by slot, including those proposed by validators outside the cluster.
     pub blocks: BTreeMap<Slot, PaidBlock>,
     /// The proposer of each slot in the epoch, if known. Proposers outside the cluster may be missing.
     pub proposers: Option<BTreeMap<Slot, ValidatorIndex>>,
@@ -68,7 +69,7 @@ impl Payments {
         (first..first + spec.slots_per_epoch).map(Slot).filter(|slot| !self.blocks.contains_key(slot))
     }
 
-    /// Returns true if the slot is in this epoch and has no block.
+    /// Returns true if `slot` is in `self.epoch` and has no block.
     fn is_empty(&self, slot: Slot, spec: &Spec) -> bool {
         spec.epoch_of(slot) == self.epoch && !self.blocks.contains_key(&slot)
     }
@@ -112,11 +113,13 @@ pub struct Accounts {
     pub(super) proposals: Vec<Proposal>,
     pub(super) losses: Vec<Lost>,
     pub(super) rewards: EpochRewards,
-    /// The attestations that were included, but lost a reward that the rest of the network earned.
+    /// The number of attestations that were included, but lost a reward that the rest of the network earned, for example through late
+    /// inclusion.
     pub(super) late: i64,
 }
 
-/// The internal form of a [`Loss`](super::Loss), which identifies operators by their positions in the current lock.
+/// The internal form of a [`Loss`](super::Loss): a reward that was lost, and why. Unlike `Loss`, this type identifies operators by their
+/// index in the current cluster lock, not by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lost {
     pub(super) duty: PaidDuty,
@@ -143,8 +146,10 @@ impl Lost {
 }
 
 impl Accounts {
-    /// Computes an epoch's accounts from the chain's `payments` and this node's observations (`seen`). `operators` is the cluster's size,
-    /// and `threshold` its signing threshold.
+    /// Computes the cluster's earnings, proposals and lost rewards for one epoch.
+    ///
+    /// `payments` holds the rewards that the chain paid, and `seen` holds what this node observed while performing the duties. `operators`
+    /// is the cluster's size, and `threshold` its signing threshold.
     pub fn of(
         payments: &Payments,
         seen: &Seen,
@@ -174,12 +179,14 @@ impl Accounts {
         self.is_complete
     }
 
-    /// Returns the epoch's attestation rewards in the form that `diagnosis` assesses.
+    /// Returns the epoch's attestation count, with the possible and the lost rewards. The `diagnosis` crate uses them to assess the
+    /// cluster's health.
     pub fn rewards(&self) -> EpochRewards {
         EpochRewards { epoch: self.epoch, ..self.rewards }
     }
 
-    /// Keeps the `kept` largest losses for this kind of duty, and merges the rest into the last one kept.
+    /// Limits the records of lost rewards for this kind of duty to `kept`. The largest losses stay. The others are added to the smallest
+    /// one that stays, so the total is unchanged.
     fn fold_losses(&mut self, duty: PaidDuty, kept: usize) {
         let mut losses: Vec<Lost> = self.losses.extract_if(.., |loss| loss.duty == duty).collect();
         losses.sort_by_key(|loss| std::cmp::Reverse(loss.gwei));
@@ -422,8 +429,10 @@ impl Rates<'_> {
         }
     }
 
-    /// Returns the attestation reward that the validator could have earned. For each component (head, target or source) that the validator
-    /// did earn, the amount in `paid` is used, even if the validator's balance has changed since.
+    /// Returns the attestation reward that the validator would have earned with a correct and timely head, target and source.
+    ///
+    /// `paid` is the actual reward. A component that the validator did earn is copied from `paid`. A missed component is estimated,
+    /// normally from the ideal reward for `balance`.
     fn ideal(&self, paid: &AttestationReward, balance: u64) -> AttestationReward {
         let part = |of: fn(&AttestationReward) -> i64, penalty: i64| match (
             self.listed.get(&balance),

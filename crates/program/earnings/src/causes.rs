@@ -1,4 +1,5 @@
-//! Reason codes for losses. A duty that the cluster missed uses the engine's reason code, and these cover all other losses.
+//! Reason codes for lost rewards. If the cluster failed to perform a duty, the duty engine supplies the reason code. The codes in this
+//! module cover all other losses, such as an attestation that was included late.
 
 use duty::Reason;
 

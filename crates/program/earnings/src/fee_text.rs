@@ -1,4 +1,5 @@
-//! Describes the result of a block's fee check in sentences, for the report, the log and alerts.
+//! Describes whether a proposed block paid the fee recipient what it was owed. The sentences are used in `phalanx report`, the log and
+//! alerts.
 
 use cluster::words::{eth, eth_cut};
 
@@ -64,7 +65,7 @@ impl Fee {
         sentences.join(" ")
     }
 
-    /// Returns advice for the operators when the fee check found a fault.
+    /// Returns the next step for the operators after a block's fees were underpaid, sent to another address, or not earned at all.
     pub fn advice(&self) -> &'static str {
         if !self.is_promise_broken() {
             return "Compare with the other operators' `phalanx report`, and ask where the block came from.";

@@ -14,8 +14,11 @@ use crate::received::{Bound, Execution, FeeEvidence, Received, UnknownReason};
 #[cfg(test)]
 mod tests;
 
-/// The minimum value (0.01 ETH) at which this node's own candidate block serves as a benchmark. A less valuable candidate is not taken as
-/// evidence that the cluster's block paid too little.
+/// The minimum value (0.01 ETH) of this node's candidate block for a comparison with the block that the cluster proposed. The candidate is
+/// the block that this node fetched for the same slot.
+///
+/// A proposed block counts as underpaid if it paid less than half of the candidate's value. That rule does not apply if the candidate is
+/// worth less than this minimum.
 const NOTABLE_GWEI: u64 = 10_000_000;
 
 /// The result of checking whether a block's fees reached the fee recipient.
@@ -24,8 +27,8 @@ const NOTABLE_GWEI: u64 = 10_000_000;
 pub enum FeeOutcome {
     /// The fee recipient received the fees.
     Paid,
-    /// The fee recipient received less than the builder promised, or less than half of what this node's own block for the slot would have
-    /// paid.
+    /// The fee recipient received less than the builder promised, or less than half the value of the candidate block that this node fetched
+    /// for the same slot.
     Underpaid,
     /// The fees went to another address, and the chain shows that the fee recipient received nothing.
     Diverted,
@@ -51,10 +54,10 @@ pub struct Fee {
     pub named_address: Option<Address>,
     /// The amount that the fee recipient received, if the chain shows one.
     ///
-    /// If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is an upper bound. The exact payment is not always visible, so a fault is
-    /// reported only if even the highest possible amount is too low.
+    /// If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is the most that the fee recipient can have received. The chain does not
+    /// always show the exact payment, so a fault is reported only if even that amount is too low.
     pub paid_gwei: Option<u64>,
-    /// The evidence for `paid_gwei`.
+    /// How `paid_gwei` was determined, such as from a transaction receipt or from the fee recipient's balance.
     pub evidence: FeeEvidence,
     /// What this node's own block for the slot would have paid, if it had one.
     pub own_block_gwei: Option<u64>,
@@ -65,13 +68,14 @@ pub struct Fee {
     pub reason: Option<UnknownReason>,
     /// The builder whose bid is in the block (Gloas): its name in the cluster's builder list, or else its on-chain index.
     pub builder: Option<String>,
-    /// The amount that the bid pays from the builder's stake.
+    /// The value of the builder's bid, which the protocol pays to the fee recipient out of the builder's balance on the beacon chain.
+    /// `None` unless the block has a builder's bid (Gloas).
     pub bid_gwei: Option<u64>,
     /// The amount that the builder promised to transfer to the fee recipient within the execution payload. It is in addition to `bid_gwei`,
     /// but the protocol does not enforce it. `None` unless the block has a builder's bid (Gloas).
     pub promised_gwei: Option<u64>,
-    /// The part of `promised_gwei` that the cluster counts when it compares bids. A builder can break its promise, so the cluster sets a
-    /// limit for each builder. This is `promised_gwei` capped at that limit, as it was at the time of the check.
+    /// `promised_gwei`, capped at the cluster's limit for this builder. A builder can break its promise, so the cluster counts only this
+    /// much of it when comparing bids. The limit is the one that was in effect when the block's fees were checked.
     pub trusted_gwei: Option<u64>,
     /// The amount that the payload paid towards `promised_gwei`, if known.
     pub promise_paid_gwei: Option<u64>,
@@ -84,8 +88,8 @@ pub enum BidPayload<'a> {
     Dropped,
     /// The payload became part of the chain, because the next block builds on it. But this node could not fetch the payload's contents.
     Adopted,
-    /// The next block builds on the payload, and the payload's contents are known. The second field holds the execution client's data about
-    /// the payload, if a client is configured.
+    /// The bid's execution payload became part of the chain, because the following beacon block builds on it, and this node has fetched the
+    /// payload. The second field holds the execution client's data about the payload, if a client is configured.
     Shown(&'a Payload, Option<&'a Execution>),
 }
 
@@ -216,8 +220,8 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.promised_gwei)
     }
 
-    /// Returns true if the builder paid less than the cluster trusted it to pay. `trusted_gwei` is that amount: the part of the promised
-    /// payment that counts when bids are compared.
+    /// Returns true if the builder paid less than `trusted_gwei`. That is the payment promised in its bid, capped at the amount for which
+    /// the cluster trusts this builder.
     pub fn is_trust_broken(&self) -> bool {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
@@ -237,10 +241,10 @@ impl Fee {
         Fee { outcome, paid_gwei: Some(paid_gwei), evidence, ..self }
     }
 
-    /// Corrects a `Fee` that was read from the database, so that it blames nobody without evidence.
+    /// Corrects a `Fee` that was read from the database, so that it blames no operator for an unproven fault.
     ///
-    /// Release 0.3.0 could store `Diverted` (the fees went to another address) without evidence. Such an outcome becomes `Unknown`.
-    /// Whenever the outcome is unknown, `leader`, the operator who chose the block, is cleared.
+    /// Release 0.3.0 could store the outcome `Diverted` (the fees went to another address) with `FeeEvidence::None`. Such an outcome
+    /// becomes `Unknown`. For every unknown outcome, `leader` (the operator who chose the block) is cleared.
     #[must_use]
     pub fn without_guesses(self) -> Fee {
         match (self.outcome, self.evidence) {

@@ -9,9 +9,9 @@ use serde::Serialize;
 /// The summary of the earnings history that a running node shows. It is rebuilt once per epoch.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// The start time of the first epoch with known earnings, or `None` if there is none yet.
+    /// The start of the first epoch with known earnings, in Unix seconds. `None` if there is no such epoch yet.
     pub since: Option<u64>,
-    /// The end time of the last epoch with known earnings.
+    /// The end of the last epoch with known earnings, in Unix seconds. `None` if there is no such epoch yet.
     pub until: Option<u64>,
     /// A sentence for the operator that explains why there is no data yet, or why collection has stopped.
     pub note: Option<String>,
@@ -36,7 +36,7 @@ pub struct Summary {
     pub validators: Vec<ValidatorEarnings>,
     /// The last 50 proposals, including missed ones, newest first.
     pub proposals: Vec<Proposal>,
-    /// The last 50 losses, the newest first.
+    /// The last 50 records of duties that earned less than the maximum reward, newest first.
     pub losses: Vec<Loss>,
     /// Each operator's participation over the last 30 days: current operators by position, then departed ones.
     pub operators: Vec<Participation>,
@@ -71,11 +71,11 @@ pub struct Report {
     pub days: Vec<Day>,
     /// Each validator's totals, sorted by index.
     pub validators: Vec<ValidatorEarnings>,
-    /// The proposals, the newest first.
+    /// The cluster's block proposals in the report's time range, newest first.
     pub proposals: Vec<Proposal>,
     /// The fee checks of the cluster's blocks, newest first. Blocks that this node has not checked are omitted.
     pub fees: Vec<crate::fees::Fee>,
-    /// The losses, the newest first.
+    /// The records of duties in the report's time range that earned less than the maximum reward, newest first.
     pub losses: Vec<Loss>,
     /// Each operator's participation: current operators by position, then departed ones.
     pub operators: Vec<Participation>,
@@ -86,7 +86,7 @@ pub struct Report {
 /// A run of consecutive epochs whose earnings data is missing or incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Gap {
-    /// The first epoch of the gap.
+    /// The first of the consecutive epochs whose earnings data is missing or incomplete.
     pub epoch: u64,
     /// The start of the first epoch with missing or incomplete earnings data, in Unix seconds.
     pub time: u64,
@@ -249,7 +249,7 @@ pub struct ValidatorEarnings {
     pub index: u64,
     /// The validator's public key.
     pub public_key: GroupKey,
-    /// The validator's totals.
+    /// The sums of this validator's duties and rewards over the reported period.
     #[serde(flatten)]
     pub totals: Totals,
 }
@@ -274,7 +274,8 @@ pub struct Proposal {
     pub is_execution_estimated: bool,
     /// Whether this node has verified `execution_gwei` on the chain.
     pub is_execution_verified: bool,
-    /// The steps of the proposal as this node observed them, if it did.
+    /// The proposal's timeline as this node observed it: when the block was requested, agreed on, signed and published. `None` if the node
+    /// has no record of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<BlockSteps>,
 }
@@ -283,11 +284,11 @@ pub struct Proposal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PaidDuty {
-    /// An attestation.
+    /// Attesting, which each active validator does once per epoch.
     Attestation,
     /// A sync committee message.
     SyncMessage,
-    /// A block.
+    /// Proposing a block in a slot that is assigned to one of the cluster's validators.
     Block,
 }
 
@@ -311,15 +312,15 @@ pub struct Loss {
     pub time: u64,
     /// The kind of duty.
     pub duty: PaidDuty,
-    /// The number of duties that this `Loss` covers.
+    /// How many duties earned less than the maximum reward for this `reason`. A `Loss` groups such duties within one epoch.
     pub count: u64,
-    /// The validator's index, if all the duties belong to one validator.
+    /// The index of the validator that lost the rewards. `None` unless all duties grouped in this `Loss` belong to one validator.
     pub validator: Option<u64>,
     /// The possible reward minus the earned reward.
     pub lost_gwei: i64,
     /// The reason code, which `reason_text` explains.
     pub reason: String,
-    /// The names of the operators who were missing, as observed by this node.
+    /// The names of the operators who did not take part in the duty, as observed by this node.
     pub missing: Vec<String>,
 }
 
@@ -332,11 +333,14 @@ pub struct Participation {
     pub position: Option<usize>,
     /// The public key of the operator's node, in hex. It identifies the operator across cluster changes.
     pub node_key: String,
-    /// The attestations for which a quorum of partial signatures reached this node, while the operator was in the cluster.
+    /// The number of attestations for which this node received a quorum of partial signatures. Counts only the time during which the
+    /// operator in `name` was in the cluster.
     pub attestations: i64,
-    /// The number of `attestations` for which this operator's partial signature arrived within an epoch of the slot.
+    /// How many of the attestations counted in the `attestations` field the operator signed. A partial signature counts only if it reached
+    /// this node within one epoch of the attestation's slot.
     pub signed: i64,
-    /// The number of duties that lost rewards and that this operator did not take part in, as observed by this node.
+    /// The number of duties with lost rewards in which the operator in `name` did not take part. The count is based on the local node's
+    /// observations.
     pub missing_in_losses: i64,
 }
 

@@ -25,7 +25,7 @@ use super::journal::Signatures;
 /// The schema version, stored in `PRAGMA user_version`.
 pub(super) const VERSION: i64 = 1;
 
-/// The number of days retained before the current one.
+/// The number of days of earnings history to keep, in addition to today.
 pub(super) const KEPT_DAYS: u32 = 366;
 
 /// The number of epochs for which attestation inclusion is retained: one day on Gnosis Chain, which has the shortest epochs.
@@ -47,7 +47,9 @@ const KEPT_ROWS: [(&str, i64); 6] = [
 /// The validator ID in the `days` table under which the whole cluster's totals are stored.
 pub(super) const CLUSTER: i64 = 0;
 
-/// The original schema. `TOTALS` is replaced with the columns of [`Totals`].
+/// The SQL that creates the tables which every release uses. Tables that were added since are in `LATER_TABLES`.
+///
+/// Before the SQL runs, the placeholder `TOTALS` is replaced with one column for each stored field of [`Totals`].
 const TABLES: &str = "
     CREATE TABLE chain (root BLOB, genesis_time, slot_ms, slots_per_epoch, first_epoch);
     CREATE TABLE validators (id INTEGER PRIMARY KEY, public_key BLOB UNIQUE, chain_index);
@@ -276,7 +278,8 @@ impl HistoryFile {
         self.write(|file| self.store_in(file, accounts))
     }
 
-    /// Stores a block's fee check, replacing any earlier check for that slot.
+    /// Stores the result of checking whether `block` paid the fee recipient. Replaces any earlier result for `fee.slot`, even one for a
+    /// different block.
     pub fn store_fee(&self, block: Root, fee: &Fee) -> Result<(), FileError> {
         let json = serde_json::to_string(fee).expect("numbers and texts are representable in JSON");
         let epoch = fee.slot / self.calendar.slots_per_epoch;
@@ -306,7 +309,8 @@ impl HistoryFile {
         self.write(|file| Ok(file.execute(QUERY, row).map(drop)?))
     }
 
-    /// Returns true if a fee check with a known outcome is stored for this block.
+    /// Returns true if the history records whether this block paid the fee recipient. A stored result with the outcome `Unknown` does not
+    /// count.
     pub fn has_fee(&self, slot: eth::Slot, block: Root) -> Result<bool, FileError> {
         let query = "SELECT 1 FROM fees WHERE slot = ? AND block = ? AND is_known";
         Ok(connect(&self.path)?.prepare(query)?.exists(params![signed(slot.0), block.0])?)

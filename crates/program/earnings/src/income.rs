@@ -1,15 +1,16 @@
-//! Corrects the earnings with the on-chain checks of each block's fees. A verified payment becomes the block's income, and a shortfall
-//! becomes a loss.
+//! Updates a block's execution reward with what the fee recipient actually received on chain. Until that check, the earnings use the value
+//! that the beacon node reported. If the recipient got less than it was owed, the difference is recorded as a loss.
 //!
-//! The database stores the beacon node's predicted reward and the check's result separately, and they are joined when read. So they can be
-//! stored in any order, and a reorg can replace either.
+//! The database stores the reported value and the check's result separately, and they are joined when read. So they can be stored in any
+//! order, and a reorg can replace either.
 
 use crate::causes::{FEES_DIVERTED, FEES_MISSING, FEES_UNDERPAID};
 use crate::fees::{Fee, FeeOutcome};
 use crate::figures::{Loss, PaidDuty, Proposal, Totals};
 use crate::received::FeeEvidence;
 
-/// A stored proposal, with its fee check if there is one.
+/// A block proposal from the earnings database. `fee` is the on-chain check of what its fee recipient received, or `None` if no check is
+/// stored.
 pub(crate) struct Block {
     pub(crate) forecast: Proposal,
     pub(crate) fee: Option<Fee>,
@@ -40,7 +41,8 @@ impl Block {
         }
     }
 
-    /// Returns the block's fee shortfall as a loss, if the fee check found a fault.
+    /// Returns the fees that the fee recipient was owed for this block but did not receive. A builder's broken promise counts only up to
+    /// `trusted_gwei`, the part that the cluster relied on. `None` if the fees were paid, or if the payment is unchecked or unknown.
     pub(crate) fn loss(&self) -> Option<Loss> {
         let fee = self.fee.as_ref()?;
         let reason = match fee.outcome {
@@ -68,7 +70,8 @@ impl Block {
         })
     }
 
-    /// Replaces this block's forecast execution reward in `totals` with the checked amount.
+    /// Updates `totals` with the on-chain check of this block's fees. Subtracts the execution reward that the beacon node had predicted,
+    /// adds the best known amount instead, and counts any underpayment as lost fees.
     pub(crate) fn correct(&self, totals: &mut Totals) {
         let forecast = self.forecast.execution_gwei.unwrap_or(0);
         totals.add(fees_of(&self.forecast, forecast.saturating_neg()));
@@ -81,10 +84,11 @@ impl Block {
     }
 }
 
-/// Returns a `Totals` that contains only `gwei`, as this proposal's execution reward.
+/// Returns a `Totals` that is zero except for an execution reward of `gwei`. The field depends on how certain the proposal's reward is:
 ///
-/// An estimate goes into `execution_estimated_gwei`, and any other amount into `execution_reported_gwei`. If the latter was verified on
-/// chain, it also goes into `verified_fees_gwei`.
+/// - Only estimated: `execution_estimated_gwei`.
+/// - Reported by the beacon node: `execution_reported_gwei`.
+/// - Verified on chain: both `execution_reported_gwei` and `verified_fees_gwei`.
 fn fees_of(proposal: &Proposal, gwei: i64) -> Totals {
     if proposal.is_execution_estimated {
         return Totals { execution_estimated_gwei: gwei, ..Totals::default() };

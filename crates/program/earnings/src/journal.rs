@@ -10,8 +10,8 @@ use eth::{BuilderBid, Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use qbft::{Hash, PeerIndex};
 
-/// The number of epochs kept in the journal. An attestation is paid two epochs after its own epoch starts, and the rest leaves time for
-/// retries.
+/// For how many epochs the node keeps its in-memory observations of duties. An attestation's reward is known two epochs after its own epoch
+/// starts. The other three epochs leave time to retry fetching the rewards.
 const EPOCHS: u64 = 5;
 
 /// This node's observations of recent duties, used to explain lost rewards. The runtime writes to it while the rewards collector reads.
@@ -26,7 +26,7 @@ pub struct Journal {
 /// What this node saw while performing the duties in a range of epochs, such as which peers were connected and why duties were missed.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    /// The observations for each duty. The `Arc` shares them with the snapshots that the rewards collector holds.
+    /// What this node saw of each duty. The `Arc` lets the task that fetches rewards take a snapshot without copying the entries.
     pub(super) duties: BTreeMap<Duty, Arc<SeenDuty>>,
     /// The cluster's proposers, for the epochs whose duties a beacon node has reported.
     pub(super) proposers: BTreeMap<Epoch, BTreeMap<Slot, ValidatorIndex>>,
@@ -38,15 +38,19 @@ pub struct Seen {
 pub(super) struct SeenDuty {
     /// This node and the peers that were connected when the duty began.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
-    /// The validators for which this duty is over. A validator appears once per required signature, such as once per subcommittee for sync
-    /// contributions. A `Vec` keeps this compact, because a large cluster has a hundred thousand entries.
+    /// The validators that have completed or missed this duty. A validator that signs several messages for the duty appears once for each,
+    /// such as once per subcommittee for sync contributions. A `Vec` keeps this compact, because a large cluster has a hundred thousand
+    /// entries.
     pub(super) ended: Vec<ShortKey>,
     /// The reason for each validator that missed the duty.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
     /// The payload value in Gwei of each candidate block that this node fetched.
     pub(super) offers: BTreeMap<Hash, u64>,
-    /// The builder bid of each candidate block that this node fetched, keyed by the hash that consensus messages use for the block. Only
-    /// includes bids in which the builder promises to pay through the execution payload, beyond what it pays from its stake.
+    /// The Gloas builder bids of the candidate blocks that this node fetched, keyed by the hash that identifies the block in the cluster's
+    /// consensus.
+    ///
+    /// Only includes bids that promise a payment inside the execution payload. Unlike a payment from the builder's stake, the protocol does
+    /// not enforce such a promise.
     pub(super) promises: BTreeMap<Hash, BuilderBid>,
     pub(super) decided: Option<Hash>,
     /// The consensus leader that chose the decided block.
@@ -67,7 +71,8 @@ impl ShortKey {
 #[derive(Clone, Debug)]
 pub(super) struct Miss {
     pub(super) reason: Reason,
-    /// The operators whose signatures were missing. `None` if that is not meaningful, because nobody signed or had time to.
+    /// The operators whose partial signatures were missing. `None` if no particular operator is to blame: either no operator signed at all,
+    /// or the peers had no chance to sign, for example because the block was late.
     pub(super) absent: Option<Vec<PeerIndex>>,
 }
 
@@ -106,7 +111,8 @@ impl Seen {
 }
 
 impl Journal {
-    /// Records an event from the engine.
+    /// Records the parts of a duty engine event that can later explain a lost reward: which peers were connected, which value was decided,
+    /// why a duty was missed, and who signed. Other events are ignored.
     pub fn note_event(&self, event: &EngineEvent, me: PeerIndex, now: Slot, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
@@ -142,7 +148,8 @@ impl Journal {
         }
     }
 
-    /// Records what is relevant from an engine input: the values of fetched blocks, and proposer duties.
+    /// Records two kinds of duty engine input: what each fetched candidate block would pay, and the cluster's proposer duties. Other inputs
+    /// are ignored.
     pub fn happened(&self, input: &Input, now: Slot, spec: &Spec) {
         match input {
             Input::Fetched { duty, value, info } if duty.kind == DutyKind::Proposer => {
@@ -168,7 +175,8 @@ impl Journal {
         }
     }
 
-    /// Records an epoch's empty slots. They are needed an epoch later, when its attestations are paid.
+    /// Records the slots of `epoch` that have no block. When the epoch's attestation rewards become known an epoch later, these slots show
+    /// which attestations could not have been included in time.
     pub fn note_empty_slots(&self, epoch: Epoch, empty: impl Iterator<Item = Slot>, spec: &Spec) {
         let known = &mut self.seen.lock().empty_slots;
         known.retain(|slot| spec.epoch_of(*slot) != epoch && spec.epoch_of(*slot).0 + EPOCHS > epoch.0);
@@ -193,13 +201,14 @@ impl Journal {
         }
     }
 
-    /// Returns the operator who chose the cluster's block in this slot, and what this node's own candidate block would have paid, in Gwei.
+    /// Returns the data for judging whether the cluster's block in `slot` paid enough. Each part is `None` if unknown:
     ///
-    /// If this node fetched several candidates, returns the lowest value. That way, one beacon node's inflated value cannot make the chosen
-    /// block look underpaid.
+    /// - The operator who picked the block as consensus leader.
+    /// - What this node's own candidate block would have paid, in Gwei. With several candidates, the lowest value is used, so that an
+    ///   inflated one cannot make the picked block look underpaid.
     ///
-    /// A builder's bid may promise a payment that the protocol does not enforce, and the beacon node's value may count it in full. For such
-    /// a candidate, the value comes from `worth_gwei` instead.
+    /// A builder's bid may include a payment that the protocol does not enforce. The beacon node may overrate such a bid, so `worth_gwei`
+    /// is called to value it instead.
     pub fn proposal(
         &self,
         slot: Slot,

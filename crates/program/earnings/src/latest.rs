@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use crate::fees::Fee;
 use crate::figures::Summary;
 
-/// The maximum number of fee checks kept for alerts. A cluster that proposes every block on a test network produces this many in four
-/// epochs.
+/// The maximum number of `Fee` records kept in memory for alerts. Each says whether one block paid the fee recipient. A cluster that
+/// proposes every block on a test network produces this many in four epochs.
 const KEPT_FEES: usize = 128;
 
 /// The latest earnings summary and fee checks, shared between the tasks that collect them and their readers.

@@ -1,4 +1,4 @@
-//! Groups losses by cause, so that each cause is shown as one entry.
+//! Groups the validators' lost rewards by cause, so that each cause is shown as one entry.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use serde::Serialize;
 use super::causes::reason_text;
 use super::figures::{Loss, PaidDuty, Participation};
 
-/// The reason code and text for all losses from a cluster outage. They replace the engine's reasons, which differ because each kind of duty
-/// stops at a different step.
+/// The reason code and text shown for all rewards lost in a cluster outage. In an outage, each kind of duty fails with a different reason,
+/// such as no consensus or too few partial signatures. Using this one instead groups them into a single entry.
 const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offline for the cluster to sign");
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
@@ -24,15 +24,15 @@ pub struct Cause {
     pub reason: String,
     /// The operator-facing explanation of the reason.
     pub why: &'static str,
-    /// The names of the operators who were missing.
+    /// The names of the operators who did not sign these duties or were offline for them, as seen by this node.
     pub missing: Vec<String>,
     /// The Unix time of the first duty that lost rewards for this reason.
     pub since: u64,
-    /// The Unix time of the last loss.
+    /// The Unix time, in seconds, of the latest duty that lost rewards for this reason.
     pub time: u64,
     /// The validator's index, if all the losses belong to one validator.
     pub validator: Option<u64>,
-    /// The possible rewards minus the earned rewards, over all the losses.
+    /// The maximum possible rewards minus the earned rewards, summed over the duties in this group.
     pub lost_gwei: i64,
 }
 

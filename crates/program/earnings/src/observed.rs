@@ -1,4 +1,5 @@
-//! Reports earnings and fee check results to `diagnosis`.
+//! Passes recent rewards, the latest proposal's outcome and blocks' fee payments to the `diagnosis` crate, which derives the node's status
+//! and alerts from them.
 
 use diagnosis::Observations;
 use diagnosis::attempts::{FeeLoss, Miss};
@@ -39,7 +40,7 @@ impl Summary {
 }
 
 impl Fee {
-    /// Reports whether this block paid the fee recipient to `observed`, from which the node's status and alerts are derived.
+    /// Records in `observed` whether this block paid the fee recipient. The node's status and alerts are derived from `observed`.
     pub fn report_to(&self, observed: &mut Observations) {
         let loss = match self.outcome {
             FeeOutcome::Unknown => return,

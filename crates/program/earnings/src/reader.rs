@@ -19,11 +19,11 @@ use super::figures::{
 use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
 
-/// The number of recent epochs in a [`Summary`]. `SHOWN_ROWS` limits its proposals and losses.
+/// The number of recent epochs whose earnings a [`Summary`] lists. `SHOWN_ROWS` limits its proposals and losses.
 const SHOWN_EPOCHS: u64 = 64;
 const SHOWN_ROWS: i64 = 50;
 
-/// The maximum number of epochs to scan, which is a year of two-second epochs.
+/// The maximum number of epochs to scan. It covers a year even on a very fast test chain, whose epochs last only two seconds.
 const MOST_EPOCHS: u64 = 16_000_000;
 
 /// An open connection for querying the earnings history.
@@ -31,7 +31,7 @@ pub struct Reader {
     file: Connection,
     calendar: Calendar,
     today: Date,
-    /// The range of epochs that should have data by now.
+    /// The epochs whose rewards should be in the database by now. An epoch in this range without stored rewards is reported as a gap.
     due: Range<u64>,
 }
 
@@ -39,7 +39,8 @@ type Rows<T> = Result<Vec<T>, FileError>;
 
 #[allow(clippy::missing_errors_doc, reason = "each query fails if the file cannot be read or is damaged")]
 impl Reader {
-    /// Opens the history at `path`. `now` is the current time in Unix seconds.
+    /// Opens the earnings database at `path`. `now`, the current Unix time in seconds, determines today's date and which epochs should
+    /// already have rewards.
     pub fn open(path: &Path, now: u64) -> Result<Reader, FileError> {
         let file = connect(path)?;
         let query = "SELECT genesis_time, slot_ms, slots_per_epoch, first_epoch, (SELECT max(epoch) + 1 FROM epochs) FROM chain";
@@ -323,7 +324,7 @@ impl Reader {
         })
     }
 
-    /// Returns the fee checks of the latest `most` blocks, newest first.
+    /// Returns what the fee recipient was owed and what it received for each of the latest `most` checked blocks, newest first.
     pub fn latest_fees(&self, most: u32) -> Result<Vec<Fee>, FileError> {
         let query = "SELECT min(epoch), max(epoch) FROM (SELECT epoch FROM fees ORDER BY slot DESC LIMIT ?)";
         let epochs =
@@ -458,10 +459,11 @@ fn harmless(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(200).collect()
 }
 
-/// Reads an operator's name from a row with the name in column 1 and the position in column 2.
+/// Reads an operator's display name from column 1 of `row`. Column 2 holds the operator's current index in the cluster, or NULL if the
+/// operator has left.
 ///
-/// A departed operator has no position, and its name is prefixed with "former". Names include the operator's number, which may now belong
-/// to someone else.
+/// The name of an operator who has left is prefixed with "former". The name contains the index, as in "operator 2", and that index may now
+/// belong to someone else.
 fn name(row: &Row<'_>) -> rusqlite::Result<String> {
     let previous = if optional(row, 2)?.is_none() { "former " } else { "" };
     Ok(format!("{previous}{}", text(row, 1)?))

@@ -1,7 +1,8 @@
-//! Determines how much a payload provably paid the fee recipient.
+//! Determines how much an execution payload paid the fee recipient.
 //!
-//! A transaction only offers a payment, because it may fail. A balance change includes the recipient's other income and is reduced by its
-//! spending. The result is therefore two bounds: the lower bound can prove that a payment was made, and the upper bound that it was not.
+//! The exact amount is not always visible. A transfer in the payload may have failed, and the recipient's balance also changes with
+//! unrelated income and spending. So this module computes a lower and an upper bound. The lower bound can prove that the recipient was paid
+//! enough, and the upper bound that it was paid too little.
 
 use beacon::api::payment::Payload;
 use eth::Address;
@@ -20,12 +21,12 @@ pub enum FeeEvidence {
     /// The evidence is the receipt of the block's last transaction, in which a builder pays the fee recipient. The receipt shows whether
     /// that transaction succeeded.
     Receipt,
-    /// The evidence is the block's transfers to the fee recipient. They may have failed, so their value is only an upper bound on the
-    /// amount paid. Releases up to 0.4.0 counted such a transfer as a payment.
+    /// The amount paid was derived from the block's transfers to the fee recipient. They may have failed, so their sum is only an upper
+    /// bound. Releases up to 0.4.0 counted such a transfer as a payment.
     Transfer,
-    /// The evidence is the builder's bid: the beacon chain itself pays the bid's value out of the builder's stake.
+    /// The amount paid was derived from the builder's bid. The beacon chain itself pays the bid's value out of the builder's stake.
     Bid,
-    /// The block has no transactions.
+    /// The amount paid is known to be zero, because the block has no transactions.
     EmptyPayload,
     /// No amount is known.
     #[default]
@@ -48,10 +49,10 @@ pub enum UnknownReason {
     NoExecutionNode,
     /// The execution client did not return the receipt or the balances.
     ExecutionNodeFailed,
-    /// The fee recipient has other income or spending in the block.
+    /// The fee recipient has other income or spending in the block, so its balance change does not show how much the payload paid it.
     OtherPayments,
-    /// A builder's payload is empty. The node fetched no candidate block of its own, so it cannot tell whether there were any fees to earn
-    /// in that slot.
+    /// The builder's payload has no transactions, so it paid nothing. That is a fault only if there were fees to earn in the slot. This
+    /// node cannot tell, because it fetched no block of its own to compare with.
     NoOwnBlock,
     /// A reason stored by a newer release, which this one does not recognise.
     #[serde(other)]
@@ -61,7 +62,8 @@ pub enum UnknownReason {
 /// The execution client's data about a payload's effects, used to verify its payment.
 #[derive(Clone, Debug, Default)]
 pub struct Execution {
-    /// Whether the payload's last transaction succeeded, according to its receipt.
+    /// Whether the payload's last transaction succeeded, or `None` without its receipt. A builder usually pays the fee recipient in that
+    /// transaction.
     pub has_last_succeeded: Option<bool>,
     /// The payload's effect on each fee recipient's account, if known.
     pub accounts: Option<Vec<AccountChange>>,
@@ -78,7 +80,7 @@ pub struct AccountChange {
     pub has_sent: bool,
 }
 
-/// A lower or upper bound on a payment, with the evidence for it.
+/// A lower or upper bound on what a payload paid the fee recipient, and the source of that figure, such as a receipt or a balance change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Bound {
     wei: u128,
@@ -90,19 +92,20 @@ pub(crate) struct Bound {
 pub(crate) struct Received {
     /// The amount that the payload's last transaction provably paid. Builders pay in the last transaction.
     pub(crate) payment: Bound,
-    /// The priority fees that the cluster received, as shown by its balance increase. Only set if the payload names the cluster's address
-    /// as its fee recipient.
+    /// The priority fees that the validator's fee recipient received, as shown by its balance increase. `None` if the payload's
+    /// `fee_recipient` field names another address, or if the balance does not show the amount.
     pub(crate) priority_fees: Option<Bound>,
-    /// The fee recipient's balance increase, minus withdrawals and the transfers in all but the last transaction. The last one is where
-    /// builders pay the proposer, so its value stays in this amount.
+    /// The part of the fee recipient's balance increase that may be the builder's payment. Builders pay in the block's last transaction, so
+    /// withdrawals and earlier transfers are subtracted.
     ///
-    /// `None` if the increase is unknown. Also `None` if the last transaction failed and the payload names another fee recipient, so that
-    /// unrelated income is not mistaken for the builder's payment.
+    /// `None` if the amount cannot be determined. Also `None` if that transaction failed and the payload's `fee_recipient` is another
+    /// address, because any increase could then be unrelated income.
     unexplained: Option<Bound>,
-    /// An upper bound on what the fee recipient received from all sources.
+    /// An upper bound on what the fee recipient received from this payload, as transfers or priority fees. `None` if the available data
+    /// gives no bound.
     pub(crate) most: Option<Bound>,
-    /// Why the exact payment is not known. If the bounds cannot show whether the fee recipient was paid, the block's fee record gets this
-    /// reason.
+    /// The reason to report if the amounts in this struct prove neither that the fee recipient was paid enough nor that it was paid too
+    /// little.
     pub(crate) reason: UnknownReason,
 }
 
@@ -115,7 +118,7 @@ struct Gain {
 }
 
 impl FeeEvidence {
-    /// Returns the evidence's name as used in text and JSON.
+    /// Returns the name, as used in text and JSON, of this kind of evidence for a payment to the fee recipient.
     pub fn name(self) -> &'static str {
         match self {
             FeeEvidence::Balance => "balance",
@@ -187,14 +190,14 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// Returns a lower bound on what this transaction paid the fee recipient, with the evidence for it. The bound is zero if nothing can be
-    /// proved.
+    /// Returns the amount that the payload's last transaction is proven to have paid the fee recipient, or zero if there is no proof.
     ///
-    /// The proof is either a successful receipt, or a balance increase that matches the transaction's value apart from priority fees.
+    /// The proof is normally a successful receipt. Failing that, it is a balance increase that matches the amount sent, allowing for
+    /// priority fees.
     ///
     /// - `gain` is the recipient's balance increase in the block.
-    /// - `unexplained` is that increase minus the transfers in earlier transactions.
-    /// - `most_fees` is the largest amount of priority fees that `unexplained` can include.
+    /// - `unexplained` is that increase minus the transfers in earlier transactions, in Wei.
+    /// - `most_fees` is the most that the recipient can have earned in priority fees, in Wei.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
             return Bound::default();
@@ -303,7 +306,8 @@ impl Received {
         }
     }
 
-    /// Returns the amount that the payload provably paid towards a builder's promise of `promised_gwei`.
+    /// Returns a lower bound on what the payload paid the fee recipient, to compare with `promised_gwei`. That is the amount which the
+    /// builder's bid promised to pay inside the payload.
     pub(crate) fn towards_promise(&self, promised_gwei: u64) -> Bound {
         let mut paid = self.payment;
         if let Some(fees) = self.priority_fees {
@@ -317,11 +321,11 @@ impl Received {
     }
 }
 
-/// Returns an upper bound on what the fee recipient received, based on its balance increase `gain`. Returns `None` if `gain.has_spent` is
-/// set, because the recipient then spent an unknown amount.
+/// Returns an upper bound on what the fee recipient received in a block, based on its balance increase `gain`. Returns `None` if the
+/// recipient also spent funds in the block, because the amount spent is unknown.
 ///
-/// The bound is normally `gain`. But `gain` may be less than `transferred`, the sum of the block's transfers to the recipient. The
-/// recipient may then be a contract that passed those transfers on, so `transferred` is added to the bound.
+/// `transferred` is the sum of the block's transfers to the recipient, in Wei. If `gain` is at least that much, the bound is `gain`.
+/// Otherwise the recipient may be a contract that forwarded the transfers, so the bound is `gain` plus `transferred`.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -335,8 +339,11 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
 /// Returns an upper bound on what the fee recipient received, by adding up the block's transfers to it. The sum is only a bound because a
 /// transfer may have failed.
 ///
-/// `offered_earlier` is the sum of the transfers before the `last` transaction. The result is only valid if none of those earlier
-/// transactions calls an unknown contract.
+/// `last` is the block's last transaction, in which builders pay. It counts as zero if its receipt shows that it failed. Otherwise, the
+/// result is `None` if its amount is unknown.
+///
+/// `offered_earlier` is the sum of all earlier transfers, in Wei. The result is valid only if no earlier transaction calls an unknown
+/// contract, which could pay more.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

@@ -1,5 +1,5 @@
-//! Exports and imports the earnings history as plain rows, so that a process with secrets never has to let SQLite open a file that another
-//! process wrote.
+//! Exports and imports the earnings database as plain rows. A compromised process could craft a database file that exploits SQLite. So a
+//! process that holds key shares rebuilds the database from exported rows, instead of opening a file that another process wrote.
 //!
 //! Each line is JSON: a table name and the values of one row. The last line is `null`.
 
@@ -93,7 +93,11 @@ pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError>
     Ok(output.flush()?)
 }
 
-/// Replaces the history at `path` with a new file built from these rows. The old file is never opened.
+/// Replaces the earnings database at `path` with a new file built from `rows`, the output of `export_rows`. The old file is never opened
+/// here. A separate process reads it and exports the rows.
+///
+/// `end_reader` must stop that process. It is called before the new file is moved into place, because that process has write access to
+/// `path`, which SQLite needs to undo an interrupted change.
 ///
 /// # Errors
 /// The rows are incomplete or match no table, or the new file cannot be written. The old file is then left in place.

@@ -1,5 +1,5 @@
-//! Separates the rewards that an attestation lost on its own from those that the whole network lost too. Operators can only fix the first
-//! kind.
+//! Separates lost attestation rewards into those caused by the cluster and those caused by network-wide problems, such as empty slots.
+//! Operators can only fix the first kind.
 
 use beacon::client::AttestationReward;
 
@@ -9,14 +9,15 @@ const USUAL_PERCENT: i64 = 80;
 /// An attestation earns the source reward only if it is included within this many slots.
 pub(crate) const SOURCE_SLOTS: u64 = 5;
 
-/// Returns the Gwei that an attestation lost, excluding losses that the network shared.
+/// Returns the Gwei that an attestation lost, excluding losses caused by network-wide problems. A lost source, target or head reward is
+/// excluded in two cases:
 ///
-/// A lost source, target or head reward is excluded if network participation in that vote was below `USUAL_PERCENT`. Participation is the
-/// ideal reward divided by the penalty, because the reward scales with participation and the penalty does not. A missed head vote has no
-/// penalty, so the source reward or penalty is used instead. Source and head have the same weight in the spec.
+/// - Less than `USUAL_PERCENT` percent of the network earned that reward.
+/// - Timely inclusion was impossible, because the `empty_slots` slots directly after the attestation's slot had no block.
 ///
-/// `empty_slots` is the number of empty slots directly after the attestation's slot. A reward is also excluded if those slots made timely
-/// inclusion impossible.
+/// The ideal reward is the full reward scaled by the share of the network that earned it. The penalty for a miss equals the full reward, so
+/// dividing one by the other gives that share. A missed head vote has no penalty, so the source vote's amount stands in for it. Both votes
+/// have the same weight.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

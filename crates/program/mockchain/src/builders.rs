@@ -1,7 +1,8 @@
-//! The embedded chain's builders from Gloas on, and how a beacon node chooses among their bids.
+//! The mock chain's builders from Gloas on, and how a mock beacon node chooses among their bids.
 //!
 //! One builder bids on the chain's p2p network. The others bid only if the proposer lists them in its block request. The mock beacon node
-//! never connects to their URLs. Like a sidecar, it identifies each builder by the signed authentication data in that builder's entry.
+//! never connects to the listed URLs. It identifies each builder by the host name in the `SignedBuilderRequestAuth` that the proposer sends
+//! for it.
 
 use bls::SecretKey;
 use eth::{BuilderConfig, BuilderEntry, PublicKeyBytes, Slot};
@@ -20,11 +21,14 @@ pub enum Builder {
     Public = 0,
     /// A builder that pays the proposer from its stake. Its bid cycles through 0.02, 0.05 and 0.08 ETH from slot to slot.
     Staked = 1,
-    /// A builder that pays nothing from its stake, and promises 0.01, 0.04, 0.06 or 0.12 ETH inside the payload.
+    /// A builder whose bid has no payment that the protocol enforces. The bid only promises a transfer inside the payload, which cycles
+    /// through 0.01, 0.04, 0.06 and 0.12 ETH from slot to slot.
     Promising = 2,
-    /// A builder that pays nothing from its stake, and claims that its payload will pay the proposer 1,000 ETH.
+    /// A builder whose bid promises an implausible 1,000 ETH as a transfer inside the payload. The bid has no payment that the protocol
+    /// enforces.
     Boastful = 3,
-    /// A mock MEV relay for `phalanx rehearsal`. It acts as a builder whose bid is paid to the proposer from the builder's stake.
+    /// A Gloas builder that pays its bids to the proposer out of its own stake. It stands in for an MEV relay in the local test cluster of
+    /// `phalanx rehearsal`.
     StakedRelay = 4,
     /// A mock MEV relay for `phalanx rehearsal`, whose payload pays the proposer the full amount that its bid promised.
     HonestRelay = 5,
@@ -46,10 +50,10 @@ impl Builder {
         Builder::CheatingRelay,
     ];
 
-    /// The relays that a rehearsal simulates. Each has the highest bid in every third slot.
+    /// The mock MEV relays for the local test cluster of `phalanx rehearsal`. They take turns, slot by slot, to make the highest bid.
     pub const RELAYS: [Builder; 3] = [Builder::StakedRelay, Builder::HonestRelay, Builder::CheatingRelay];
 
-    /// Returns the rehearsal relay with this host name.
+    /// Returns the mock MEV relay in `RELAYS` that has this host name, if any.
     pub fn relay_named(name: &str) -> Option<Builder> {
         Builder::RELAYS.into_iter().find(|relay| relay.name() == name)
     }

@@ -42,7 +42,7 @@ pub(crate) enum Habit {
     /// If a reward request needs a finalized state, the client rebuilds that state by replaying blocks. Its other work stalls in the
     /// meantime.
     ReplaysOldStates,
-    /// The client rejects reward requests that need a finalized state.
+    /// The client keeps no old beacon states. It responds with 404 to a rewards request that needs a state from more than two epochs ago.
     ForgetsOldStates,
     /// The client does not implement the attestation rewards route.
     LacksAttestationRewards,
@@ -78,7 +78,8 @@ impl Habit {
 const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 impl Clients {
-    /// Returns the client pair at position `number` of a rotation in which any five consecutive pairs share no client.
+    /// Chooses a consensus client and an execution client for the mock beacon node with this `number`. Any five consecutive numbers get
+    /// five different clients of each kind.
     pub fn diverse(number: usize) -> Clients {
         Clients {
             consensus: CONSENSUS[number % CONSENSUS.len()],

@@ -8,7 +8,8 @@ pub(crate) const GAS_LIMIT: u64 = 60_000_000;
 pub(crate) const BASE_FEE_PER_GAS_WEI: u64 = 7;
 /// The number of Gwei in one ETH. This is also `EFFECTIVE_BALANCE_INCREMENT` and the minimum deposit.
 pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
-/// The number of built-in validators in a rehearsal. It is small, so that even a cluster with one validator gets to propose blocks.
+/// The number of genesis validators that the mock chain runs itself in `phalanx rehearsal`, beside those of the user's test cluster. It is
+/// small, so that even a cluster with one validator gets to propose blocks.
 pub(crate) const OTHERS: u64 = 8;
 /// The length of a rehearsal's waiting periods, in epochs: until an activation or exit takes effect, until a validator may exit, and until
 /// its stake is paid out.

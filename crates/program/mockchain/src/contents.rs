@@ -37,7 +37,8 @@ pub(crate) struct Plan {
     pub(crate) payload_votes: Vec<PayloadVotes>,
     pub(crate) payload: Payload,
     pub(crate) filling: Filling,
-    /// Whether the payload is a builder's, with transactions that only it knows.
+    /// Whether the payload comes from an external builder instead of being built locally. A builder's payload has an extra transaction that
+    /// stands in for private order flow.
     pub(crate) by_builder: bool,
     /// The builder that supplies the payload of a Gloas block. Ignored before Gloas, and if `by_builder` is false.
     pub(crate) winner: crate::builders::Builder,
@@ -57,7 +58,7 @@ pub(crate) struct Aggregate {
     pub(crate) signature: SignatureBytes,
 }
 
-/// The sync committee's signature over the parent.
+/// A block's sync aggregate: the sync committee's signature over the root of the parent block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyncSignature {
     /// The sync committee positions that signed, in ascending order.
@@ -99,7 +100,8 @@ pub(crate) struct Content {
 pub(crate) enum PayloadContent {
     /// The full payload, before Gloas.
     Whole(WholePayload),
-    /// A bid for a payload, and the payload attestations for the previous slot.
+    /// What a Gloas block has in place of a payload: the builder's bid, which commits to a payload that is published later, and the payload
+    /// attestations for the previous slot.
     Promised {
         /// The signed bid that commits to the payload.
         bid: Box<SignedExecutionPayloadBid>,

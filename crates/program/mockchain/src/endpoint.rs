@@ -118,8 +118,10 @@ impl Endpoint {
             .insert(route.to_owned())
     }
 
-    /// Returns true if this block request, or an earlier one for the same slot, arrived before the slot began, allowing for clock
-    /// disparity. This simulates a client that builds no block for a slot after one premature request.
+    /// Returns true if the mock beacon node must refuse to build a block for `slot`. Call this on each block request for that slot.
+    ///
+    /// This simulates a client that builds no block for a slot once it has been asked too early. A request is too early if it precedes the
+    /// slot's start by more than the allowed clock disparity.
     pub(crate) fn is_spoiled(&self, slot: Slot) -> bool {
         let mut spoiled = self.0.spoiled.lock().expect("nothing panics while it holds the slot");
         let begins_ns = i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.0.slot_ns);

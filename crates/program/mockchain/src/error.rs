@@ -11,7 +11,7 @@ pub enum Error {
     /// The Beacon API cannot listen on its address.
     #[error("cannot listen on {address} for the embedded chain: {why}")]
     Listen {
-        /// The address.
+        /// The address that the mock chain's Beacon API server failed to bind.
         address: SocketAddr,
         /// The operating system's error.
         why: std::io::Error,

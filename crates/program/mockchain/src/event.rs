@@ -22,7 +22,8 @@ pub enum Event {
         epoch_transition: bool,
         /// The dependent root of this epoch's attester duties.
         previous_duty_dependent_root: Root,
-        /// The dependent root of the next epoch's attester duties.
+        /// The dependent root of the next epoch's attester duties. The field's name comes from the Beacon API's `head` event; `head_v2`
+        /// calls it `next_epoch_dependent_root`.
         current_duty_dependent_root: Root,
         /// The fork that is active in the head's slot.
         fork: Fork,
@@ -38,7 +39,7 @@ pub enum Event {
     },
     /// A checkpoint was finalized.
     Finalized {
-        /// The checkpoint.
+        /// The epoch and block root that were finalized.
         checkpoint: Checkpoint,
         /// The state root of the block that finalized the checkpoint.
         state: Root,
@@ -47,7 +48,7 @@ pub enum Event {
     Reorg(Reorganization),
     /// A validator's attestation was accepted.
     SingleAttestation(SingleAttestation),
-    /// An aggregate was accepted.
+    /// An aggregate attestation was accepted. Unaggregated attestations use `SingleAttestation`.
     Attestation(Attestation),
     /// A sync committee contribution was accepted.
     Contribution(SignedContributionAndProof),
@@ -65,7 +66,8 @@ pub enum Event {
         builder_index: u64,
         /// The payload's hash.
         block_hash: Hash32,
-        /// The updated `Head` event, if the payload's block is the head.
+        /// The updated `Head` event, if the payload's block is the chain head. The Beacon API's `head_v2` event says whether the head's
+        /// payload has arrived, so it is sent again now that it has.
         head: Option<Box<Event>>,
     },
     /// A payload attestation was accepted.
@@ -173,7 +175,8 @@ impl Event {
         sse_events
     }
 
-    /// Returns the `head_v2` form of a head event. It is sent again when the head's payload arrives.
+    /// Returns the topic and JSON data of the Beacon API's `head_v2` event, or `None` unless `self` is a `Head` event. `head_v2` includes
+    /// the payload status, so the chain sends it both for a new head and when that head's payload arrives.
     fn head_v2(&self) -> Option<(&'static str, Value)> {
         let Event::Head { fork, has_payload, .. } = self else { return None };
         let mut head = self.to_json();

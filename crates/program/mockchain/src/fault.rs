@@ -17,7 +17,7 @@ pub enum Fault {
     Slow(u32),
     /// The beacon node responds with 503 to the first request on each route in each slot.
     RefusesOnce,
-    /// The first request of each route goes wrong in this way, and all later ones succeed.
+    /// The first request to each Beacon API route suffers the given fault. Later requests to that route are served normally.
     TransientFault(TransientFault),
     /// The beacon node accepts connections but never responds, and its event streams are silent.
     Hung,
@@ -43,7 +43,8 @@ pub enum Fault {
     Endless,
     /// The beacon node claims the highest possible value for its blocks.
     Overstating,
-    /// The beacon node values its payloads at this many Gwei instead of one.
+    /// The beacon node reports this many Gwei as the payload value of each block that it produces. Without this fault, it reports the
+    /// builder's bid, or 1 Gwei if there is none.
     Value(u64),
     /// The beacon node's aggregates and contributions contain signatures from only this percentage of a committee.
     Fullness(u8),
@@ -53,7 +54,7 @@ pub enum Fault {
     KeepsBlocks,
     /// The beacon node imitates the quirks of the consensus client that it claims to run.
     Habits,
-    /// Block production fails in this way.
+    /// Requests to produce a block go wrong as the given `BuildFault` describes.
     Build(BuildFault),
 }
 
@@ -145,7 +146,8 @@ pub struct Behaviour {
 }
 
 impl Behaviour {
-    /// Adds a fault that started in slot `from`. If two faults conflict, the one added later wins.
+    /// Adds a fault that started in slot `from`. It overrides an earlier fault that sets the same property, such as an earlier
+    /// `Fault::Slow` with another delay.
     pub(crate) fn with(mut self, fault: Fault, from: Slot) -> Behaviour {
         match fault {
             Fault::Later(ms) => self.later_ms = ms,
@@ -174,7 +176,8 @@ impl Behaviour {
         self
     }
 
-    /// Whether the beacon node announces every block of the chain, and serves attestation data for each.
+    /// Whether the beacon node reliably follows the canonical head: it sends an event for each new block, and serves attestation data that
+    /// votes for it.
     pub fn serves_the_head(&self) -> bool {
         self.view == View::Current
             && !(self.is_hung || self.is_optimistic || self.is_flapping || self.is_endless)

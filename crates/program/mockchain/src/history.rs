@@ -26,7 +26,7 @@ struct Vote {
     contradicts: Option<String>,
 }
 
-/// Whether a message is new.
+/// Whether the chain is receiving a message for the first time, or has received the same message before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Seen {
     New,

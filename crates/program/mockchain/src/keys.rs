@@ -1,4 +1,4 @@
-//! The public interop keys of test chains.
+//! The interop validator keys: deterministic, publicly known secret keys that Ethereum clients use on test chains.
 
 use bls::SecretKey;
 use sha2::{Digest, Sha256};

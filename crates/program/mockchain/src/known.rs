@@ -26,7 +26,7 @@ impl Known {
     }
 }
 
-/// A hash of a message with its signatures.
+/// Hashes the SSZ encoding of a signed message, including its signatures. The hash is used to recognise duplicate submissions.
 pub(crate) fn fingerprint(ssz: &[u8]) -> Root {
     Root(Sha256::digest(ssz).into())
 }

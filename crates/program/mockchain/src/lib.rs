@@ -1,4 +1,4 @@
-//! The embedded beacon chain: a Beacon API server that validates messages as a real beacon node does.
+//! The embedded beacon chain: a mock Beacon API server that validates messages as a real beacon node does.
 //!
 //! `server` receives the requests, `validation` verifies their signatures, and `state` applies them to the chain. The resulting events go
 //! back to `server`, which streams them as server-sent events. `state` builds on these modules:
@@ -8,18 +8,19 @@
 //! - `finality`: justification and finalization.
 //! - `history`: all signed attestations and blocks, to find slashable ones.
 //! - `pool`: the attestations that are waiting for a block.
-//! - `message_log`: the accepted messages, and the reasons for rejections.
+//! - `message_log`: the accepted messages with their arrival times, and the reasons for rejections.
 //!
-//! The chain starts at Fulu. Instead of a full beacon state it keeps only the head's validators and balances, and a block's "state root" is
-//! a hash over the preceding blocks. In a rehearsal ([`ChainConfig::rehearsal`]) it also accepts deposits and wallet requests. Everything
-//! that duties depend on works as on a real chain: committees, aggregators, the sync committee, proposers, parents, checkpoints,
-//! justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated
-//! attestations. A chain may have several [`BeaconNode`]s, which share its messages but build their own blocks. Each is served as an
-//! [`Endpoint`], whose [`Fault`]s give it its own view of the chain.
+//! The chain starts at Fulu. Everything that duties depend on works as on a real chain: committees, aggregators, the sync committee,
+//! proposers, parent blocks, checkpoints, justification, exits and slashing rules. Instead of a full beacon state, the chain keeps only the
+//! head's validators and balances. A block's "state root" is a hash over the preceding blocks.
+//!
+//! A [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated attestations. For the local test cluster of
+//! `phalanx rehearsal` ([`ChainConfig::rehearsal`]), the chain also accepts deposits, withdrawal requests and consolidation requests.
+//!
+//! A chain may have several [`BeaconNode`]s, which share its messages but build their own blocks. Each is served as an [`Endpoint`], whose
+//! [`Fault`]s give it its own view of the chain.
 //!
 //! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
-//!
-//! **Terms.** The *message log* is the chain's record of which messages arrived when.
 //!
 //! **Read next:** [`Chain`], then `validation.rs` and `state.rs`.
 
@@ -101,7 +102,8 @@ pub(crate) struct Shared {
     verifications: Semaphore,
     /// Held while a request's validator messages are validated, so that only one request is validated at a time.
     one_request: Semaphore,
-    /// Held while a block is validated.
+    /// Ensures that only one block is validated at a time. Every node of a cluster submits the same block, so later copies wait and are
+    /// then recognised as duplicates without being verified again.
     one_block: Semaphore,
     ended: CancellationToken,
 }
@@ -204,7 +206,7 @@ impl Chain {
         }
     }
 
-    /// A copy of the message log.
+    /// Returns a snapshot of the chain's log of validator messages: which ones it accepted and when, and why it rejected others.
     pub fn messages(&self) -> MessageLog {
         self.shared.state().messages().clone()
     }
@@ -214,10 +216,11 @@ impl Chain {
         self.shared.state().verdict(self.now_ns())
     }
 
-    /// Moves the Gloas fork to the first epoch for which running nodes can prepare, and returns that epoch.
+    /// Brings the Gloas fork forward as far as possible, and returns its epoch. Running nodes still get time to detect the new schedule,
+    /// and then a whole epoch to publish proposer preferences. Never postpones the fork.
     ///
-    /// From that epoch on, the validators deposited after genesis propose every second block. In `phalanx rehearsal` those are the user's
-    /// validators, who thus soon get a block from each mock MEV relay.
+    /// From the new fork epoch on, the validators deposited after genesis propose every second block. In the local test cluster of `phalanx
+    /// rehearsal`, the user's validators thus soon get a block from each mock MEV relay.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }

@@ -63,12 +63,12 @@ pub struct Counts {
 }
 
 impl MessageLog {
-    /// Totals since genesis.
+    /// Returns the counts since genesis of verified signatures, and of duplicate, slashable and rejected messages.
     pub fn counts(&self) -> Counts {
         self.counts
     }
 
-    /// Returns descriptions of the latest rejections.
+    /// Returns a description of each message that the chain recently rejected, with the reason.
     pub fn rejections(&self) -> impl Iterator<Item = &str> {
         self.rejections.iter().map(String::as_str)
     }
@@ -78,7 +78,7 @@ impl MessageLog {
         self.attestations.get(&(slot, validator))
     }
 
-    /// The block of a slot.
+    /// Returns the log entry for the signed block that the mock chain accepted for `slot`, if any.
     pub fn proposal(&self, slot: Slot) -> Option<&Proposed> {
         self.proposals.get(&slot)
     }

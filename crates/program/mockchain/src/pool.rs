@@ -30,7 +30,7 @@ impl Pool {
         self.votes.entry(data.slot).or_default().entry(data).or_default().insert(validator, signature);
     }
 
-    /// Drops everything that is too old for a block.
+    /// Drops the attestations for slots before `slot`, which are too old to be included in a block.
     pub(crate) fn forget_before(&mut self, slot: Slot) {
         self.votes = self.votes.split_off(&slot);
     }

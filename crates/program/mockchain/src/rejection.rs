@@ -20,7 +20,7 @@ pub enum Rejection {
     /// The selection proof is valid, but does not select the validator.
     #[error("validator {0} is not selected to aggregate")]
     NotAggregator(ValidatorIndex),
-    /// The aggregate signature does not match the bits.
+    /// The aggregate signature is not valid for the validators that the aggregation bits mark as participants.
     #[error("the aggregate's signature is not that of those whose bits are set")]
     WrongAggregateSignature,
     /// No bit is set.
@@ -45,9 +45,9 @@ pub enum Rejection {
     Second {
         /// The validator that sent two different messages.
         validator: ValidatorIndex,
-        /// The type of message.
+        /// The type of message that the validator sent twice with different content, such as "aggregate".
         what: &'static str,
-        /// The slot that both messages are for.
+        /// The slot for which the validator sent two different messages of the same type.
         slot: Slot,
     },
     /// The subcommittee index is out of range: there are only four subcommittees.
@@ -56,7 +56,7 @@ pub enum Rejection {
     /// The validator is not in the slot's sync committee.
     #[error("validator {validator} is not in the sync committee of slot {slot}")]
     NotInSyncCommittee {
-        /// The validator.
+        /// The validator that the rejected message claims to be from.
         validator: ValidatorIndex,
         /// The slot.
         slot: Slot,
@@ -64,9 +64,9 @@ pub enum Rejection {
     /// The validator is not in this sync subcommittee.
     #[error("validator {validator} is not in sync subcommittee {subcommittee}")]
     NotInSubcommittee {
-        /// The validator.
+        /// The validator that the rejected message claims to be from.
         validator: ValidatorIndex,
-        /// The subcommittee.
+        /// The index of the sync subcommittee given in the rejected message.
         subcommittee: SubcommitteeIndex,
     },
     /// The exit is for an epoch that has not begun.
@@ -118,7 +118,8 @@ pub enum Rejection {
     /// The message is for a slot that has not begun.
     #[error("slot {0} has not begun")]
     TooEarly(Slot),
-    /// The slot of the message is too old.
+    /// The message or request arrived too long after its slot. The limit depends on its type. For example, an attestation must be from the
+    /// current or previous epoch.
     #[error("slot {0} is too long ago")]
     TooLate(Slot),
     /// The attestation data has the wrong `index`. Since Electra, this field no longer holds the committee index. Since Gloas, it says
@@ -131,9 +132,9 @@ pub enum Rejection {
     /// The validator is not assigned to this slot and committee.
     #[error("validator {validator} is not in that committee of slot {slot}")]
     WrongCommittee {
-        /// The validator.
+        /// The validator that submitted a message for a beacon committee to which it is not assigned.
         validator: ValidatorIndex,
-        /// The slot.
+        /// The slot in the rejected message's attestation data.
         slot: Slot,
     },
     /// The target epoch is not the epoch of the attestation's slot.
@@ -183,7 +184,7 @@ pub enum Rejection {
     WrongAttestation {
         /// The attestation's index in the block.
         position: usize,
-        /// The reason.
+        /// The validity rule that the attestation breaks, as text for the error message.
         why: &'static str,
     },
     /// The block includes an invalid exit.
@@ -191,13 +192,13 @@ pub enum Rejection {
     WrongExit {
         /// The exit's index in the block.
         position: usize,
-        /// The reason.
+        /// The validity rule that the exit breaks, as text for the error message.
         why: &'static str,
     },
     /// The message uses the format of a fork that is not active in its slot.
     #[error("slot {slot} is of {expected}, the message of {found}")]
     WrongFork {
-        /// The slot.
+        /// The slot that the rejected message is for.
         slot: Slot,
         /// The slot's fork.
         expected: Fork,
@@ -213,9 +214,9 @@ pub enum Rejection {
     /// The validator is not in the payload committee of that slot.
     #[error("validator {validator} is not in the payload committee of slot {slot}")]
     NotInPayloadCommittee {
-        /// The validator.
+        /// The validator that sent a payload attestation without being in the slot's payload timeliness committee.
         validator: ValidatorIndex,
-        /// The slot.
+        /// The slot that the rejected payload attestation is for.
         slot: Slot,
     },
     /// The payload attestation contradicts what the chain has seen of the payload.

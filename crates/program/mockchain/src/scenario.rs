@@ -12,8 +12,8 @@ use crate::Error;
 /// Optional conditions for an embedded chain, such as builders, blobs or a reorg. The default enables none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Blocks include only received aggregates and contributions, as on a large network. Otherwise they include every attestation
-    /// and signature.
+    /// If true, blocks include only the aggregates and sync contributions that aggregators submitted to the mock chain, as on a large
+    /// network. If false, blocks also include unaggregated attestations and sync committee messages.
     pub only_aggregates: bool,
     /// Enables a builder, which builds the blocks of registered validators unless they request a boost factor of 0.
     pub builder: bool,
@@ -24,7 +24,7 @@ pub struct Scenario {
     /// `MAX_SEED_LOOKAHEAD`: an exit in a block of epoch `e`, or an activation at its end, takes effect in epoch `e + 1 + this`.
     /// At least 1, since the duties of the next epoch are already fixed.
     pub exit_lookahead_epochs: u64,
-    /// A reorg that drops blocks.
+    /// Schedules a reorg that orphans the most recent blocks at a given slot. `None` schedules no reorg.
     pub reorg: Option<Reorg>,
     /// If set, no later epoch is justified, as if too few validators attested after it.
     pub last_justified: Option<Epoch>,

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 pub(crate) use committees::Committees;
 pub(crate) use sync_committee::SyncCommittee;
 
-/// The cache size, both in epochs of attestation committees and in periods of sync committees.
+/// The number of entries in each of two caches: attestation committees (one entry per epoch) and sync committees (one entry per period).
 const CACHED: usize = 8;
 
 /// Assigns the chain's duties to validators. Every active validator attests once per epoch, and each epoch has its own shuffling.
@@ -28,7 +28,7 @@ pub(crate) struct Schedule {
     activations: BTreeMap<ValidatorIndex, Option<Epoch>>,
     /// The exit epochs of exiting and exited validators.
     exits: BTreeMap<ValidatorIndex, Epoch>,
-    /// The first epoch affected by each reshuffle of the duties.
+    /// For each simulated reorg that changed the duty assignments, the first epoch whose duties were drawn again.
     reshuffles: Vec<Epoch>,
     /// From this epoch on, every second block goes to a validator that came after genesis.
     deposited_favoured_from: Option<Epoch>,
@@ -204,7 +204,7 @@ impl Schedule {
         cache.sync_committees.retain(|known, _| *known <= period);
     }
 
-    /// Returns how many times an epoch's duties have been reshuffled.
+    /// Returns how many simulated reorgs have changed the duty assignments of `epoch`. Such a reorg affects one epoch and all later ones.
     fn reshuffles_until(&self, epoch: Epoch) -> u8 {
         self.reshuffles.iter().filter(|from| **from <= epoch).count() as u8
     }

@@ -71,7 +71,7 @@ pub(crate) struct ChainState {
     requests: Requests,
     /// Each validator's attestation participation in the recent epochs whose rewards have been paid.
     participation: BTreeMap<Epoch, Vec<Participation>>,
-    /// A rehearsal's running tally of performed and missed duties.
+    /// The running tally of performed and missed duties that `phalanx rehearsal` shows for its local test cluster.
     verdict: Verdict,
     indices: BTreeMap<PublicKeyBytes, ValidatorIndex>,
     schedule: Schedule,

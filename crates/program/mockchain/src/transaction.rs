@@ -14,7 +14,8 @@ const DEPOSITS: &str = "0x1234567890123456789012345678901234567890";
 const WITHDRAWALS: &str = "0x00000961ef480eb55e80d19ad83579a64c007002";
 const CONSOLIDATIONS: &str = "0x0000bbddc7ce488642fb579f8b00f3a590007251";
 
-/// An unsigned transaction, as `phalanx validators` prints it. In a rehearsal, anyone may send from any address.
+/// An unsigned transaction, as `phalanx validators` prints it. The mock chain requires no signature, so a user of the local test cluster
+/// (`phalanx rehearsal`) can name any address as the sender.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Transaction {
     chain_id: u64,

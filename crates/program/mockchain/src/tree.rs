@@ -131,7 +131,8 @@ impl Tree {
         self.any_block(root).filter(|block| block.other_fork.is_none())
     }
 
-    /// A block of the chain or of another fork.
+    /// Looks up a block by its root. Unlike `block`, this also finds the blocks of the simulated minority forks that faulty beacon nodes
+    /// follow.
     pub(crate) fn any_block(&self, root: &Root) -> Option<&Block> {
         self.blocks.get(root)
     }

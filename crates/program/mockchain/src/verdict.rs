@@ -1,4 +1,4 @@
-//! A rehearsal's report on how the deposited validators have performed.
+//! The report on how the deposited validators have performed in the local test cluster of `phalanx rehearsal`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,8 @@ use crate::constants::EPOCHS_KEPT;
 /// The number of recent missed duties that are listed individually. All misses are counted.
 const MISSES_KEPT: usize = 64;
 
-/// A rehearsal's report on the deposited validators: their statuses, duties, fee recipients and exits, as the chain saw them.
+/// The mock chain's report on the user's validators in the local test cluster of `phalanx rehearsal`: their statuses, duties, fee
+/// recipients and exits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// The current epoch.
@@ -21,12 +22,13 @@ pub struct Verdict {
     pub counted_until_slot: u64,
     /// The number of validators with each Beacon API status. The extra status `deposited` means that the first deposit is still queued.
     pub validators: BTreeMap<String, u64>,
-    /// The number of validators at each stage, using the stage names of `phalanx validators`.
+    /// The number of validators at each lifecycle stage, such as activating, active or exited. The keys are the stage names that `phalanx
+    /// validators` uses.
     #[serde(default)]
     pub stages: BTreeMap<String, u64>,
     /// The totals of performed and missed duties so far.
     pub duties: Tally,
-    /// The tallies of the latest epochs that had duties.
+    /// The numbers of performed and missed duties in each recent epoch that had any duties.
     pub epochs: VecDeque<EpochTally>,
     /// The latest missed duties.
     pub misses: VecDeque<Miss>,
@@ -66,7 +68,7 @@ pub enum Duty {
 /// The tally of performed and missed duties in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochTally {
-    /// The epoch number.
+    /// The epoch whose duties are counted.
     pub epoch: u64,
     /// The epoch's tallies, by kind of duty.
     pub duties: BTreeMap<Duty, Tally>,

@@ -45,8 +45,10 @@ pub(crate) struct AddressDiscovery {
 struct SoleWays(BTreeMap<PeerIndex, (Way, Instant)>);
 
 impl SoleWays {
-    /// Updates the peers' routes from `snapshot`. Returns the peers that have been reachable only through one and the same relay for at
-    /// least `SETTLING`, each with that relay.
+    /// Finds the peers that depend on a single relay, and returns each one's peer index with that relay.
+    ///
+    /// Each call notes how the peers are connected according to `snapshot`. A peer is returned only once the same relay has been its only
+    /// connection for the duration `SETTLING`.
     fn look(&mut self, snapshot: &AddressSnapshot, now: Instant) -> BTreeMap<usize, Way> {
         let sole = snapshot.peers.iter().filter_map(|(peer, known)| {
             let way = known.ways.first().filter(|way| known.ways.len() == 1 && **way != Way::Direct)?;

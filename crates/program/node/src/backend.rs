@@ -29,8 +29,10 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// retries such a request immediately, and would otherwise flood the engine.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
-/// How long to hold a validator client's `SignedBuilderRequestAuth` messages, which authenticate a proposer to builders, while the engine
-/// fetches the proposer duties.
+/// How long to keep retrying a validator client's `SignedBuilderRequestAuth` messages, which authenticate a proposer to builders.
+///
+/// The client may learn the next epoch's proposers first, and the duty engine rejects the messages until it has fetched those duties too.
+/// The node retries because the client might not.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A validator client's request to the engine, with the channel for the response.
@@ -56,7 +58,8 @@ pub(crate) struct EngineBackend {
     /// The signers of the node's built-in validator client. An external validator client may not submit messages for a validator that they
     /// sign for.
     signers: Option<Arc<Signers>>,
-    /// Provides the current slot and the published proposer preferences.
+    /// The node's access to the chain. It supplies the current slot, and checks that the proposer preferences from a validator client agree
+    /// with those that the cluster has already published.
     chain: Option<ChainClient>,
 }
 
@@ -113,7 +116,8 @@ impl EngineBackend {
         }
     }
 
-    /// Submits `count` items. Returns one result for each.
+    /// Passes a validator client's batch of signed messages to the duty engine, and returns one result per message. `count` is the number
+    /// of messages in `submission`.
     async fn submit(&self, count: usize, submission: Submission) -> Vec<Result<(), ApiError>> {
         match self.query(|response| EngineRequest::Submission(submission, response)).await {
             Ok(ClientResponse::Received(items)) => {

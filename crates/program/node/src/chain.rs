@@ -1,4 +1,4 @@
-//! The engine's access to the beacon nodes. Every request from the engine produces an input in response, even if the request fails.
+//! Makes beacon node requests for the duty engine. The engine gets the result of every request as an `Input`, even if the request fails.
 
 mod block_check;
 mod block_events;
@@ -56,8 +56,8 @@ pub(crate) struct ChainClient {
     pub(crate) state: Arc<ChainState>,
     /// The time after which responses are useless. Set if this clone serves a single duty.
     deadline: Option<Instant>,
-    /// The channel to the engine for results that are ready before the whole request is, such as the head's payload hash while a block is
-    /// still being built.
+    /// Sends partial results to the duty engine before its request has completed. For example, the head's payload hash is sent while the
+    /// requested block is still being built.
     early_inputs: Option<mpsc::Sender<Input>>,
 }
 
@@ -80,7 +80,8 @@ pub(crate) struct ChainConfig {
     pub(crate) complete_exits: ExitStore,
     pub(crate) optional_requests: OptionalRequests,
     pub(crate) turn: pace::Turn,
-    /// The ledger, which has to refuse slashed validators.
+    /// The handle to the slashing protection database. It is told which validators are slashed on chain, so that it refuses to sign for
+    /// them.
     pub(crate) ledger: CustodyHandle,
 }
 
@@ -93,11 +94,11 @@ pub(crate) struct ChainState {
     validator_query: validators::ValidatorQuery,
     slashings: slashings::SlashingWatch,
     pub(crate) progress: Arc<progress::Progress>,
-    /// What the beacon nodes should be subscribed to.
+    /// The attestation and sync committee subnet subscriptions that every beacon node should have for the cluster's validators.
     subscriptions: watch::Sender<subscriptions::Wanted>,
     /// The published blocks whose inclusion on chain is being tracked.
     watched_blocks: Mutex<BTreeSet<Root>>,
-    /// The cluster's blocks on the chain whose fees are to be checked.
+    /// The roots of the cluster's on-chain blocks, by slot, that are waiting for the check that they paid the right fee recipient.
     pub(crate) unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
     /// The validators whose fee recipient has changed from the one in the cluster lock.
     pub(crate) changed_fees: Mutex<BTreeMap<GroupKey, duty::ValidatorConfig>>,
@@ -125,7 +126,8 @@ pub(crate) struct ChainState {
     kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
-    /// The retry state for submissions. A submission goes to all beacon nodes, so they count as one endpoint for retries.
+    /// The retry state for messages submitted to the beacon nodes. Each attempt goes to all beacon nodes, so they share this state instead
+    /// of having one each.
     submissions: https::retries::Retrier,
     /// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
@@ -144,18 +146,19 @@ impl ChainClient {
         ChainClient { config: Arc::new(config), state: Arc::default(), deadline: None, early_inputs: None }
     }
 
-    /// Returns a clone for the requests of a duty that expires at `deadline`.
+    /// Returns a clone of this client that retries its beacon node requests until `deadline`, the time at which their duty expires.
     pub(crate) fn until(&self, deadline: Instant) -> ChainClient {
         ChainClient { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Returns a client that can send the head block's payload hash to the engine as soon as the hash is known. The engine may need it to
-    /// validate a leader's block before this node's own block has been built.
+    /// Makes this client send the hash of the head block's execution payload to the duty engine, through `inputs`, as soon as the hash is
+    /// known (Gloas). The engine can then check the consensus leader's block against that payload without waiting for this node's own
+    /// block.
     pub(crate) fn reporting_to(self, inputs: mpsc::Sender<Input>) -> ChainClient {
         ChainClient { early_inputs: Some(inputs), ..self }
     }
 
-    /// Returns a beacon node client that retries each request until this clone's deadline.
+    /// Returns a beacon node client that retries each request until `self.deadline`. Returns the ordinary client if there is no deadline.
     fn retrying_client(&self) -> Client {
         match self.deadline {
             Some(deadline) => self.config.client.until(deadline),
@@ -202,7 +205,7 @@ impl ChainClient {
     }
 }
 
-/// Returns the engine's ID for the endpoint at this position.
+/// Converts an index into the list of configured beacon nodes to the ID that the duty engine uses for that beacon node.
 fn id(position: usize) -> BeaconNodeId {
     BeaconNodeId(u8::try_from(position).unwrap_or(u8::MAX))
 }

@@ -1,7 +1,8 @@
 //! Determines the chain configuration that a node follows, and watches for changes in its beacon nodes' fork schedules.
 //!
-//! Only the main beacon nodes are trusted, and only about forks that are not yet finalized ([`KnownChain`] has the rules). A backup beacon
-//! node (a fallback or a spare) is often a provider that several operators share, so it can never change the configuration.
+//! Only the operator's main beacon nodes can change the fork schedule, and a fork that is already finalized can never change
+//! ([`KnownChain`] has the rules). Beacon nodes configured as backups (fallbacks or spares) have no say, because they are often a provider
+//! that several operators share.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use crate::keeper::request::Request;
 use crate::restart::{RestartReason, RestartRequest};
 use crate::status::Status;
 
-/// How many consecutive polls must report a different fork schedule before the node restarts.
+/// How many consecutive polls must report the same new fork schedule, different from the one in use, before the node restarts to adopt it.
 const CONFIRMATIONS: u32 = 3;
 
 /// How long a starting node waits for the beacon nodes to report their finalized epoch. It equals the default time after which a beacon
@@ -40,7 +41,8 @@ pub(crate) struct BeaconNodes {
     /// other endpoints are backups (fallbacks and spares).
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
-    /// The link to the keeper (the process that holds the key shares), which writes `chain.json` for the node.
+    /// The link to the keeper, the process that holds the key shares. The node asks the keeper to save the chain's constants and fork
+    /// schedule in `chain.json`.
     pub(crate) keeper: Link,
 }
 
@@ -87,8 +89,11 @@ impl BeaconNodes {
         Ok(chain)
     }
 
-    /// Returns the names under which `chain.json` records the main beacon nodes. Duplicates get their position appended, because two URLs
-    /// may differ only in a secret path.
+    /// Returns a unique name for each main (neither fallback nor spare) beacon node, for use in the stored chain configuration,
+    /// `chain.json`.
+    ///
+    /// A name is the node's URL without its secret parts, so two nodes can have the same one. A repeated name gets the node's position
+    /// appended.
     fn main_names(&self) -> Vec<String> {
         let names = &self.client.endpoints()[..self.main];
         let distinct = |(position, name): (usize, &String)| {
@@ -128,10 +133,11 @@ impl BeaconNodes {
     /// Marks forks as settled, meaning that they can no longer change, once all main (non-fallback) beacon nodes have finalized them.
     /// Returns the highest finalized epoch that these beacon nodes report.
     ///
-    /// Nothing is settled if a main beacon node is unreachable, because it might have a different fork schedule. Nothing is settled either
-    /// while they disagree about an unsettled fork. The beacon node that differs is then out of use, so its finalized epoch is unknown.
+    /// Nothing is settled while a main beacon node is unreachable, because it might have a different fork schedule. Nothing is settled
+    /// either while the main beacon nodes disagree about a fork that is not settled yet. The one that differs is then out of use, so its
+    /// finalized epoch is unknown.
     ///
-    /// A beacon node that contradicts the chain's constants or settled forks is ignored.
+    /// A beacon node that contradicts the chain's constants or already settled forks is ignored.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         if reported[..self.main].iter().any(Result::is_err) {
             return None;
@@ -265,8 +271,11 @@ impl BeaconNodes {
     }
 }
 
-/// Chooses the chain to follow, if the responses determine one. `names` lists the main (non-fallback) beacon nodes. `reported` has one
-/// entry per beacon node, with the main ones first.
+/// Chooses the chain configuration to follow. Starts from `known`, the built-in or stored configuration, or else from the first main
+/// (non-fallback) beacon node that responded. The main beacon nodes may update its fork schedule. Returns `None` if no beacon node has
+/// reported a usable configuration.
+///
+/// `names` lists the main beacon nodes. `reported` has each beacon node's configuration if it responded, with the main ones first.
 fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec>]) -> Option<KnownChain> {
     let main = &reported[..names.len()];
     let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));

@@ -1,22 +1,24 @@
-//! Executes the cluster changes that operators suggest and approve, while the node runs (docs/protocol/changes.md).
+//! Executes cluster changes while the node runs, such as an exit, a new fee recipient or a new operator. One operator suggests a change,
+//! and the others approve it (docs/protocol/changes.md).
 //!
 //! | module | does |
 //! |---|---|
-//! | this one | reads the suggested changes and their approvals (the *suggestion pool*), and starts the actions that are due |
-//! | `exchange` | requests the peers' signed messages, and responds to their requests |
-//! | `signatures` | combines the approvers' partial signatures into registrations and exits |
-//! | `builders` | puts the cluster's builder list into effect |
-//! | `ceremony` | runs the key ceremony over the node's own connections |
-//! | `invitations` | serves a joining operator's invitation |
-//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiring, rotating, backing up and deleting key shares, leaving the cluster, restores, and the halt after a slashing |
+//! | this one | reads the suggested changes and their approvals (the *suggestion pool*), and starts work on the approved ones |
+//! | `exchange` | syncs the suggested changes and approvals with the peers |
+//! | `signatures` | combines the approvers' partial signatures into validator registrations and exits |
+//! | `builders` | applies the cluster's list of block builders |
+//! | `ceremony` | runs key generation or resharing over the node's existing connections |
+//! | `invitations` | responds to a new operator who joins with an invitation |
+//! | `lifecycle` | expires, rotates, backs up and deletes key shares; handles leaving the cluster, restoring a backup, and halting after a
+//! slashing (rules in `reconfiguration::lifecycle`) |
 //! | `locks` | holds the current cluster lock and the one that will replace it |
-//! | `switch` | switches to the next lock while the node restarts |
-//! | `replacement_proofs` | stores the proofs that a lock was replaced |
-//! | `recovery` | exchanges those proofs and encrypted key share backups (*share bundles*), even with nodes that run another lock |
-//! | `addresses` | keeps the peers' addresses when their indices change |
-//! | `report` | updates the log and the status |
+//! | `switch` | switches to the next cluster lock while the node restarts |
+//! | `replacement_proofs` | stores the operators' signed proofs that a cluster lock was replaced |
+//! | `recovery` | exchanges those proofs and encrypted key share backups, even with nodes on a different cluster lock |
+//! | `addresses` | keeps the peers' network addresses when operators are renumbered |
+//! | `report` | logs the progress of changes, and shows it in `phalanx status` |
 //!
-//! The rules for approvals and actions are in the crate `reconfiguration`. The files are in `store::changes` and `store::lock_rotation`.
+//! The approval rules are in the crate `reconfiguration`. Storage is in `store::changes` and `store::lock_rotation`.
 
 pub(crate) mod addresses;
 mod builders;
@@ -67,8 +69,11 @@ const LIFECYCLE_TASK: &str = "the node lifecycle task";
 
 const PROOF_AND_BACKUP_EXCHANGE_TASK: &str = "the recovery task";
 
-/// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
-/// node's duties. `brake` reports whether the engine has halted signing after a slashing.
+/// Returns the named background tasks that carry out cluster changes, such as adding an operator or rotating key shares. A task runs until
+/// it is aborted, and its errors do not stop the node's duties.
+///
+/// `brake` reports whether signing is halted because a validator was slashed. `engine` sends inputs to the duty engine, which runs the
+/// validators' duties.
 pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
@@ -111,7 +116,8 @@ pub(crate) fn tasks(
     ]
 }
 
-/// Follows the suggested changes for as long as the node runs, and starts over after each error.
+/// Syncs the cluster changes that operators have suggested with the peers, and executes the approved ones. Runs as long as the node does.
+/// After an error, it reloads its state from disk and starts over.
 async fn follow_suggestions(recovery: Arc<RecoveryProtocol>, mut files: DirectoryWatch) {
     let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
@@ -167,16 +173,17 @@ async fn run(
     }
 }
 
-/// The pool of suggested changes, with the ceremony and the jobs that execute those changes.
+/// The cluster changes that operators have suggested, and the work in progress on the approved ones: a key ceremony, or the combining of
+/// partial signatures.
 struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
-    /// The suggested cluster changes that `record_exits` has already processed. A change can give operators signed exits, and
-    /// `record_exits` saves which operators hold them.
+    /// The IDs of the exit requests for which `record_exits` has already saved which operators hold the signed voluntary exits. Later calls
+    /// skip them.
     recorded: BTreeSet<Id>,
-    /// The suggested cluster changes that involve exit signatures, and for which `record_exits` failed to record who holds those
-    /// signatures. The write is retried, but its failure is logged only once.
+    /// The IDs of the exit requests for which `record_exits` has failed to write to disk. The write is retried, and this set ensures that
+    /// the failure is logged only once per request.
     failed_records: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
 }
@@ -253,8 +260,11 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators hold signed exits. Signed exits stay valid forever, but the suggestion pool is deleted whenever the node
-    /// switches to a new cluster lock. So this information is kept in a separate file.
+    /// Records on disk who may hold signed voluntary exits for the cluster's validators, and so could exit them at any time. For example,
+    /// an operator may have requested pre-signed exit files.
+    ///
+    /// This is derived from the approved exit requests, but stored separately. The requests are deleted when the cluster lock is replaced,
+    /// whereas signed exits stay valid forever.
     fn record_exits(&mut self) {
         let pool = &self.stored.pool;
         for entry in pool.entries() {
@@ -295,8 +305,10 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Publishes this operator's partial signatures for the suggested change `id`. `phalanx approve` created these signatures, and the node
-    /// has held them back until now. If the signatures are unusable, the node announces that it has failed to carry out the change.
+    /// Sends the peers this operator's partial signatures on the exits or validator registrations in the cluster change `id`. `phalanx
+    /// approve` saved them earlier, and the node withholds them until enough operators have approved the change.
+    ///
+    /// If the saved signatures are unusable, notifies the peers that this node has failed to carry out the change.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
         let mut message = held.and_then(|signatures| self.stored.pool.release(id, signatures, now).ok());
@@ -323,7 +335,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Begins the suggestion's ceremony. Does nothing while the node is sandboxed, because a ceremony needs the key shares.
+    /// Begins the key ceremony for the approved cluster change `id`. Does nothing while the node runs in its sandbox, which blocks access
+    /// to the key shares that the ceremony needs.
     fn begin_ceremony(&mut self, id: Id) -> Result<(), store::Error> {
         if self.recovery.context.is_sandboxed() {
             return Ok(());
@@ -347,8 +360,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Reports in the suggestion pool that this node has the new lock. Does nothing if the lock is not there yet, or if the report already
-    /// exists.
+    /// Signs and stores a message for the peers, saying that the change `id` has given this node its new cluster lock. Does nothing if the
+    /// key ceremony has not produced that lock yet, or if the message already exists.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let pool = &self.stored.pool;
         let Some(entry) = pool.entry(id) else { return Ok(()) };
@@ -361,7 +374,10 @@ impl Changes<'_> {
         self.store(report)
     }
 
-    /// Finishes a ceremony that has removed this node's operator. `last_epoch` is the last epoch of the old key shares, if known.
+    /// Marks the cluster change `id`, which removes this node's operator, as done after its key ceremony.
+    ///
+    /// If `last_epoch`, the last epoch in which the old key shares may sign, is known, also signs a confirmation of the change for the
+    /// peers.
     fn finish_as_leaving_operator(
         &mut self,
         id: Id,
@@ -399,7 +415,8 @@ impl Changes<'_> {
         self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }
 
-    /// Writes `message` to disk. Does nothing for `None`.
+    /// Saves an operator's signed message about a cluster change, such as an approval, in the node's `changes` directory. Does nothing for
+    /// `None`.
     fn store(&mut self, message: Option<SignedMessage>) -> Result<(), store::Error> {
         let Some(message) = message else { return Ok(()) };
         self.stored.store(&message)

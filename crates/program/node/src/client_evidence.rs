@@ -18,7 +18,7 @@ const SETTING_EPOCHS: u64 = 4;
 /// The maximum number of builder requests recorded per slot.
 const REQUESTS_MAX: usize = 64;
 
-/// The kind of validator client request that a setting came from.
+/// The kind of request in which the validator client sent a fee recipient: a proposer preparation or a builder registration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Preparation,
@@ -29,7 +29,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) fee_recipient: Address,
-    /// The gas limit, which is only known from proposer preferences.
+    /// The validator's gas limit. `None` unless these settings are those of a proposer preferences message (Gloas).
     pub(crate) gas_limit: Option<u64>,
 }
 
@@ -45,8 +45,8 @@ pub(crate) struct Comparison {
 #[derive(Debug, Default)]
 struct Signed {
     preferences: Option<Comparison>,
-    /// The authentication data of each builder request that the validator client has signed. The data identifies the builder, and defaults
-    /// to its host name.
+    /// The builders for which the validator client has signed a message that authorises bid requests. Each builder is identified by the
+    /// `data` field of that message, which by default is the builder's host name.
     builders: BTreeSet<Vec<u8>>,
 }
 
@@ -61,13 +61,15 @@ pub(crate) struct ClientEvidence {
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
     /// The request kinds whose latest request could not be parsed, with the slot of that request.
     unreadable: BTreeMap<Source, Slot>,
-    /// The proposer of each Gloas proposal for which `close_proposals` has not yet checked the validator client's messages.
+    /// The cluster's validator that is due to propose in each Gloas slot. After the slot, `close_proposals` removes the entry and checks
+    /// that the validator client sent the messages that the proposal needed.
     proposers: BTreeMap<Slot, GroupKey>,
     signed: BTreeMap<Slot, Signed>,
 }
 
 impl ClientEvidence {
-    /// Records the settings from one validator client request. `settings` is `None` if the request could not be parsed.
+    /// Records the fee recipients that the validator client sent in one request of the kind `source`. Each entry of `settings` pairs what
+    /// was sent for a validator with what the cluster expects. `settings` is `None` if the request could not be parsed.
     pub(crate) fn note_settings(&mut self, source: Source, settings: Option<Vec<Comparison>>, now: Slot) {
         let Some(settings) = settings else {
             self.unreadable.insert(source, now);
@@ -102,12 +104,14 @@ impl ClientEvidence {
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Removes the proposals in slots before `now`, and checks the proposer preferences and builder authorizations that the validator
-    /// client sent for them. Returns the slot and the problems of the latest proposal that could be checked.
+    /// Checks what the validator client sent for each block proposal before the slot `now`, and then forgets those proposals. Returns the
+    /// slot and the problems of the latest one that could be checked.
     ///
-    /// Missing messages count as problems only if `had_to_send` returns true for the proposal. It returns false if, for example, the client
-    /// may have sent them before this node restarted. Such a proposal is skipped, unless its preferences did arrive and can be compared
-    /// with the cluster's settings.
+    /// Proposer preferences that differ from the cluster's settings are always a problem. If `had_to_send` returns true, the client must
+    /// also have sent preferences, and a signed bid request for each of `builders`.
+    ///
+    /// `had_to_send` returns false if, for example, the client may have sent its messages before this node restarted. The proposal is then
+    /// skipped if no preferences arrived.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,
@@ -142,7 +146,8 @@ impl ClientEvidence {
     }
 }
 
-/// Reports the first mismatched fee recipient and the first mismatched gas limit, if any.
+/// Compares what the validator client sent with the cluster's settings. Returns the first fee recipient and the first gas limit that
+/// differ, if any.
 fn differences<'a>(comparisons: impl Iterator<Item = &'a Comparison>) -> Vec<Gap> {
     let mut fee_recipient = None;
     let mut gas_limit = None;

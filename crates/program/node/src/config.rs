@@ -26,14 +26,14 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes to use when the main ones fail. They are not trusted for the chain's constants and fork schedule.
     pub fallback_beacon_node_endpoints: Vec<Url>,
-    /// Rate-limited beacon nodes, used when no other one is healthy. Like fallbacks, they are not trusted for the chain's constants and
-    /// fork schedule.
+    /// Beacon nodes whose providers limit the request rate. They receive all submissions but, unlike fallback nodes, are queried only while
+    /// no other beacon node is healthy. They are not trusted for the chain's constants and fork schedule.
     pub spare_beacon_node_endpoints: Vec<Url>,
     /// How many of this node's beacon nodes must agree on an attestation's source and target before it accepts them. The number is not
     /// lowered when some beacon nodes are down. `None` sets no minimum.
     pub beacon_node_quorum: Option<u8>,
-    /// Whether two different consensus clients and two different execution clients, on this node or its peers, must agree on an
-    /// attestation's source and target.
+    /// If true, the node accepts an attestation's source and target only if two different consensus clients and two different execution
+    /// clients agree on them. The clients that peers use count too.
     pub two_client_rule: bool,
     /// The clients behind each beacon node as declared by the operator, in the order of [`Config::all_beacon_node_endpoints`]. May have
     /// fewer entries than there are endpoints.
@@ -62,8 +62,8 @@ pub struct Config {
     pub validator_api_tls: Option<TlsFiles>,
     /// The validator client's proposer config, if it is not at the default path.
     pub proposer_config_file: Option<PathBuf>,
-    /// Whether this node's validator client cannot sign blinded blocks. A consensus leader normally blinds even a locally built block
-    /// before sending it to its peers. No leader does so while a node with this setting is connected.
+    /// Set this if the node's validator client can only sign full blocks. To keep messages small, the cluster normally agrees on a blinded
+    /// block even if it was built locally. While a node with this setting is connected, all nodes send locally built blocks in full.
     pub full_blocks: bool,
     /// The listen address for the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
@@ -96,25 +96,31 @@ pub struct Config {
     pub switch_keymanager: Option<SwitchKeyManager>,
     /// An execution node, used to check what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
-    /// How many minutes of engine inputs to record for replay. 0 disables recording.
+    /// How many minutes of duty traces to keep for `phalanx replay`. A trace records every event that the node's duty logic processes. 0
+    /// disables recording.
     pub record_minutes: u64,
-    /// Which beacon node requests to make beyond those that duties need.
+    /// Limits the beacon node requests that no duty needs, such as those for rewards and for checking that messages were included on chain.
     pub optional_requests: OptionalRequests,
     /// The nickname that this node's peers see.
     pub nickname: String,
-    /// The name of the node's directory, if it belongs to a fleet (`phalanx fleet`).
+    /// The name that identifies this node's cluster when the operator manages nodes in several clusters with `phalanx fleet`. It is the
+    /// name of the node's data directory. `None` for a standalone node.
     pub fleet_cluster: Option<String>,
     /// The names that this node uses for the cluster's nodes, in lock order. If empty, names are derived from the node keys.
     pub peer_names: Vec<String>,
-    /// Whether the directory was used by Charon until now, which allows the node to create a new ledger.
+    /// Whether the operator has confirmed that Charon ran in this data directory and has stopped. Charon keeps no slashing protection
+    /// database, so the node may then create one, unless Phalanx has already run here.
     pub is_after_charon: bool,
-    /// Whether the operator has confirmed that the ledger is the latest one, so that the node may sign without checking with its peers.
+    /// Whether the operator has confirmed that the slashing protection database (ledger) is up to date, and not an older copy. The node may
+    /// then sign without first asking its peers what they have seen it sign. Ignored if the database may be missing signatures because it
+    /// was restored from a backup, or created after migrating from Charon.
     pub trusts_ledger: bool,
     /// Whether to run the network code in a sandboxed process, where the system supports it.
     pub confines: bool,
     /// Whether the node refuses to start if the sandbox is unavailable.
     pub requires_confinement: bool,
-    /// Whether the wallet signatures in the cluster lock were already verified, with an execution node or for a custom network.
+    /// Whether the caller has already verified the wallet signatures in the cluster lock, so that the node skips that check at startup. The
+    /// caller does so when an execution node or a custom network is configured, because the check then needs those settings.
     pub wallets_verified: bool,
     /// Start even if the lock's hashes and signatures do not verify.
     pub no_verify: bool,
@@ -128,15 +134,17 @@ pub struct Config {
     pub ignored_settings: Vec<String>,
 }
 
-/// Controls the beacon node requests that no duty needs: those for earnings, the chain's queues and inclusion checks.
+/// Controls the beacon node requests that no duty needs. They fetch rewards, estimate waiting times in queues such as the deposit queue,
+/// and check that published messages were included on chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalRequests {
     /// Send only the beacon node requests that duties need.
     Off,
-    /// Send requests that no duty needs, but only if they need no historical state, and only while the beacon node responds quickly.
+    /// Send optional requests, such as for rewards, unless they need a historical beacon state. Pause them for a while after a slow
+    /// response.
     Recent,
-    /// Send all optional requests, such as those that track rewards and inclusion. This includes requests for historical states, and allows
-    /// a response to take a whole slot.
+    /// Send all optional requests, such as for rewards, even those that need a historical beacon state. Pause them only if a response
+    /// arrives more than a slot after the end of the slot in which it was requested.
     All,
 }
 
@@ -163,7 +171,8 @@ impl Config {
         self.proposer_config_file.clone().unwrap_or_else(|| self.data.path(store::names::PROPOSER_CONFIG))
     }
 
-    /// Whether only an external validator client can sign for this node.
+    /// Whether this node depends on an external validator client for signing. True if it serves the validator API, and has neither a
+    /// keystore directory nor a remote signer to sign with itself.
     pub(crate) fn relies_on_validator_client(&self) -> bool {
         self.validator_api_address.is_some()
             && self.validator_keys_dir.is_none()
@@ -176,8 +185,8 @@ impl Config {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }
 
-    /// Returns each beacon node's role, and the operator's rules for accepting checkpoints: how many beacon nodes must agree, and whether
-    /// two different client implementations must agree.
+    /// Returns whether each beacon node is a main, fallback or spare node, and the operator's conditions for accepting an attestation's
+    /// source and target. The conditions are how many beacon nodes must agree, and whether two different client implementations must agree.
     pub fn beacon_rules(&self) -> BeaconRules {
         let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
         BeaconRules {

@@ -8,15 +8,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How often the directories' modification times are polled. The tasks that use this watcher check it every half second, so an operator's
-/// command takes effect within a second.
+/// How often the watcher's thread polls the directories' modification times. A task needs up to another 500 ms to pick up the result, so an
+/// operator's command takes effect within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
-/// One reader's view of the watched directories. Each clone sees each change.
+/// Tells a task when to reread its files, by watching the directories passed to `start`. Each task has its own clone, and every clone is
+/// told of every change.
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
     changes: Arc<AtomicU64>,
-    /// The value of `changes` when this clone last read the directories, and the time of that read.
+    /// The value of the shared counter `changes`, and the time, when `should_read` last returned true on this instance. `None` before the
+    /// first call.
     seen: Option<(u64, Instant)>,
     fallback: Duration,
 }

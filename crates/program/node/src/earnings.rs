@@ -44,10 +44,10 @@ const NO_SOURCE: &str = "Earnings tracking is paused because no beacon node is h
 struct Unfinished {
     payments: Payments,
     tries: usize,
-    /// The earliest slot for the next attempt.
+    /// The earliest slot in which to retry fetching the epoch's rewards from a beacon node.
     not_before: Slot,
-    /// True if part of this epoch's rewards was stored before the node restarted. The beacon nodes may no longer be able to serve all of
-    /// the stored data, so only a complete result replaces it.
+    /// True if part of this epoch's rewards was stored before the node restarted. New data then overwrites the stored data only if it is
+    /// complete. A partial result could lack rewards that were stored earlier and that the beacon nodes no longer serve.
     is_inherited: bool,
 }
 
@@ -63,7 +63,8 @@ pub(crate) struct Collector {
     progress: Progress,
     unfinished: BTreeMap<Epoch, Unfinished>,
     committee: SyncCommittee,
-    /// The latest fully collected epoch, and the index of the beacon node that completed it.
+    /// The latest epoch whose rewards were fetched completely, and the index of the beacon node that served the successful attempt. That
+    /// beacon node is known to work, so it is tried first.
     proven: Option<(Epoch, usize)>,
     /// A message for the status that explains why an epoch's rewards could not be fully collected. Cleared once the newest epoch is
     /// complete.
@@ -235,7 +236,8 @@ impl Collector {
         Some((source, head.slot))
     }
 
-    /// Fetches an epoch's missing rewards, and stores what is known so far. Returns true if the status needs updating.
+    /// Fetches an epoch's missing rewards, and stores what is known so far. Returns true if the earnings summary shown to the operator
+    /// needs to be rebuilt.
     async fn try_epoch(&mut self, epoch: Epoch, validators: &Validators) -> Result<bool, FileError> {
         let config = Arc::clone(&self.chain.config);
         let spec = &config.spec;

@@ -151,7 +151,8 @@ impl Failure {
     }
 }
 
-/// Escapes control characters in text from a sandboxed node, except for newlines, tabs and colour codes.
+/// Escapes control characters, except for newlines, tabs and colour codes. This makes errors and log lines safe to print even if they come
+/// from the node's sandboxed network process, which could be compromised.
 pub(crate) fn as_text(words: &str) -> String {
     let is_colour = |rest: &str| {
         rest.strip_prefix("\x1b[").is_some_and(|codes| {

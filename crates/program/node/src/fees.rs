@@ -2,13 +2,13 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | this one | accepts changes from the operator's file and from peers, and passes them to the engine and all peers |
+//! | this one | accepts changes from the operator's file and from peers, and passes them to the duty engine and all peers |
 //! | `state` | tracks which fee recipients are valid |
-//! | `beacon_nodes` | sends fee recipients and builder registrations to the beacon nodes, with their regular requests |
+//! | `beacon_nodes` | regularly sends fee recipients and builder registrations to the beacon nodes |
 //! | `proposer_preferences` | chooses, checks and publishes proposer preferences (Gloas) |
 //!
-//! **Never here:** file formats, or the verification of a file's signatures. Commands need those without a running node, so they belong in
-//! `store::fees`.
+//! **Never here:** this module must not define file formats or verify a file's signatures. CLI commands need that code without a running
+//! node, so it belongs in `store::fees`.
 
 mod beacon_nodes;
 mod proposer_preferences;
@@ -32,7 +32,8 @@ use tokio::time::Instant;
 
 use crate::status::Status;
 
-/// How often the node checks the registration overrides file for changes.
+/// How often the node checks for changes in the overrides file, which holds signed builder registrations that replace those in the cluster
+/// lock.
 const FILE_CHECK: Duration = Duration::from_secs(2);
 
 /// The timeout for sending registrations to a peer. The peer gets them again when it connects.
@@ -43,7 +44,8 @@ const WAITING: usize = 128;
 
 /// A peer event that is relevant to syncing validator registrations.
 pub(crate) enum PeerUpdate {
-    /// The peer has connected, and may have missed registrations.
+    /// The peer has connected. While it was disconnected, it may have missed builder registrations that change a fee recipient or gas
+    /// limit.
     Connected,
     /// The peer has sent these registrations.
     Sent(Vec<SignedValidatorRegistration>),
@@ -53,7 +55,7 @@ pub(crate) enum PeerUpdate {
 #[derive(Clone)]
 pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerUpdate>>);
 
-/// The receiving end of [`PeerQueues`]: a merged stream of all peers' updates.
+/// The receiving end of [`PeerQueues`]: one stream that reports when any peer connects or sends builder registrations.
 pub(crate) type Updates = SelectAll<BoxStream<'static, (PeerIndex, PeerUpdate)>>;
 
 impl PeerQueues {
@@ -67,7 +69,8 @@ impl PeerQueues {
         (PeerQueues(senders), stream::select_all(updates))
     }
 
-    /// Queues a peer's event for the task that syncs validator registrations. Drops the event if that peer's queue is full.
+    /// Notifies the task that syncs builder registrations that `peer` has connected or has sent registrations. Drops the update if that
+    /// peer's queue is full.
     pub(crate) fn push(&self, peer: PeerIndex, update: PeerUpdate) {
         if let Some(queue) = self.0.get(usize::from(peer.0)) {
             let _ = queue.try_send(update);
@@ -75,7 +78,8 @@ impl PeerQueues {
     }
 }
 
-/// The task that distributes changed validator registrations to the peers and the engine.
+/// The task that applies changes to the validators' fee recipients and gas limits. They arrive as signed builder registrations, from the
+/// operator's overrides file or from peers. The task passes them on to the peers and to this node's duty engine.
 pub(crate) struct FeeChanges {
     pub(crate) host: net::Host,
     pub(crate) engine: mpsc::Sender<Input>,
@@ -85,7 +89,8 @@ pub(crate) struct FeeChanges {
 }
 
 impl FeeChanges {
-    /// Applies registration changes from the overrides file and from peers, until the task is aborted.
+    /// Applies changes of fee recipients and gas limits, until the task is aborted. Each change is a signed builder registration. It comes
+    /// from a peer, or from the local file of registrations that override those in the cluster lock.
     pub(crate) async fn follow(self, mut state: FeeState, mut updates: Updates) {
         let mut file_check = Box::pin(tokio::time::sleep(Duration::ZERO));
         // Invalid signatures are expensive to check, so a peer that sends one is ignored for the rest of that epoch.

@@ -25,14 +25,18 @@ use self::schedule::Schedule;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// How many epochs to wait before repeating a successful Gloas readiness test, for tests that query a beacon node.
+/// How many epochs to wait before querying a beacon node again, after it has passed a check that it is ready for the Gloas fork.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// The interval in epochs at which a passed readiness test is repeated, for tests that do not query a beacon node.
+/// How many epochs to wait before repeating a successful test of whether a component, such as a remote signer, is ready for the Gloas fork.
+/// Applies to tests that do not query a beacon node.
 const OTHER_EPOCHS: u64 = 2;
 
-/// Runs the Gloas readiness tests for all components except the remote signers. `history` resolves to the path of the earnings history once
-/// that is safe to read. Never returns.
+/// Keeps testing whether the beacon nodes, the validator client, the builders and the execution client are ready for the Gloas fork. Never
+/// returns.
+///
+/// `history` resolves to the path of the earnings database once that file is safe to read. Its records show which builders have won bids,
+/// and whether they paid.
 pub(crate) async fn watch(
     chain: ChainClient,
     execution_node: Option<Url>,
@@ -69,7 +73,8 @@ pub(crate) async fn watch(
     );
 }
 
-/// Runs the Gloas readiness test for the remote signer at this position. Never returns.
+/// Keeps testing whether a remote signer can sign the message types that the Gloas fork adds. `position` is its index among the configured
+/// remote signers. Never returns.
 pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Arc<RemoteSigner>) {
     let status = &chain.config.status;
     let component = Component::Signer(signer.name());
@@ -95,8 +100,8 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
     );
 }
 
-/// Records the signer's responses to real Gloas messages in the status, because a signer may pass the test and still reject those. Never
-/// returns.
+/// Records in the node's status whether the remote signer signed or rejected the Gloas messages of actual duties. A signer may accept the
+/// node's test requests and still reject these messages. Never returns.
 async fn note_real_responses(chain: &ChainClient, signer: &RemoteSigner) {
     loop {
         let slot = chain.quiet_moment().await;
@@ -125,9 +130,10 @@ async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
 }
 
-/// Runs a Gloas readiness test whenever it is due, in the quiet part of a slot.
+/// Calls `run` repeatedly to test whether a component, such as a beacon node or signer, is ready for the Gloas fork. The test runs every
+/// few epochs, or sooner after a failure, in the quiet part of a slot.
 ///
-/// `signs` returns the cached state of the tested component, such as a beacon node or signer, and makes no request. If that state changes,
+/// `signs` returns cached facts about the component, which serve as signs that it has changed. It makes no request. If its result changes,
 /// the test is due immediately.
 async fn repeat<S, F>(chain: &ChainClient, test: GloasTest, signs: impl Fn() -> S, run: impl Fn() -> F)
 where

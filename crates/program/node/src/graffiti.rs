@@ -36,8 +36,10 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
 }
 
-/// Checks that each comma-separated part of `text` fits into a block's graffiti field. The text is used either whole or as a list with one
-/// part per validator, and a part that is too long is invalid in both cases.
+/// Checks that each comma-separated part of the `--graffiti` value fits into a block's 32-byte graffiti field.
+///
+/// Depending on the number of validators, `text` is later used either as one graffiti for all of them, or as a list with one part per
+/// validator. A part that is too long is an error either way.
 pub(crate) fn check(text: &str) -> Result<(), Error> {
     parts(text).try_for_each(|part| bytes(part).map(drop))
 }

@@ -72,7 +72,8 @@ pub(crate) struct Keeper {
     /// The exit reason that the sandboxed node process has reported: stopped, restart needed, or failed.
     pub(crate) ended: OnceLock<Ended>,
     member: OnceLock<Member>,
-    /// The cluster lock and the keystores. The `Prepare` request stores them here, and the `Open` request takes them out.
+    /// The cluster lock and the keystores, held between two of the node's startup requests. `Prepare` reads them from disk. `Open` takes
+    /// them when it opens the slashing protection database and starts decrypting the keystores.
     awaiting_open: Mutex<Option<(Arc<Lock>, Option<Keystores>)>>,
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
@@ -80,7 +81,8 @@ pub(crate) struct Keeper {
     urgent_validators: OnceLock<UrgentValidators>,
     /// The files that contain secrets. Cached, because listing them reads every keystore.
     secret_files: OnceLock<SecretFiles>,
-    /// Ensures that only one share bundle is created at a time. Creating one decrypts all keystores, which uses a lot of memory.
+    /// Held while creating a share bundle, an encrypted copy of the node's key shares for recovery. Only one is created at a time, because
+    /// that decrypts all keystores and uses a lot of memory.
     sealing: tokio::sync::Mutex<()>,
 }
 
@@ -88,8 +90,10 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock. It can take up megabytes, so the reference is weak. A node without a sandbox runs in this process and holds the
-    /// strong reference. A sandboxed node runs in a child process, so this process then rereads the lock file when needed.
+    /// The cluster lock. It can take up megabytes, so this weak reference does not keep it in memory.
+    ///
+    /// Without a sandbox, the node's networking code runs in the same process and keeps the cluster lock alive. With a sandbox, that code
+    /// runs in a child process, and the cluster lock is reread from disk when needed.
     lock: Weak<Lock>,
     proposer_config: Arc<tokio::sync::Mutex<proposer_config::Writer>>,
 }
@@ -121,7 +125,8 @@ impl Keeper {
         })
     }
 
-    /// Handles one request from the node. The node is not trusted, so requests may come in any order and may contain false data.
+    /// Handles one request from the node's networking code to the process that holds the key shares. An attacker may have compromised that
+    /// code, so requests may come in any order and may contain false data.
     async fn handle(&self, request: Request) -> Result<Response, Error> {
         let done = |result: Result<(), Error>| result.map(|()| Response::Done);
         match request {
@@ -218,8 +223,10 @@ impl Keeper {
         }
     }
 
-    /// Signals that the node has read its files and bound its ports, which triggers the `prepared` callback passed in at startup. Sends no
-    /// signal if another process has locked the slashing protection database, because the start is then going to fail.
+    /// Signals that the node has read its files and bound its ports. The code that started the node is then notified through the `prepared`
+    /// callback that it supplied.
+    ///
+    /// Sends no signal if another process has locked the slashing protection database, because startup is then about to fail.
     fn signal_prepared(&self) {
         let has_opened_ledger = self.opened.get().is_some();
         let is_used_by_other =
@@ -281,10 +288,11 @@ impl Keeper {
         Ok(())
     }
 
-    /// Opens the ledger, and begins to decrypt the keystores. Returns the checks that the node must run before it signs.
+    /// Opens the slashing protection database, and begins to decrypt the keystores. Returns the checks that the node must run before it
+    /// signs.
     ///
-    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` means that no process can have signed
-    /// with these new shares yet.
+    /// `has_new_shares` means that this is the first start with new key shares. `are_shares_unused` is the stronger claim that, in
+    /// addition, no other process can have signed with them.
     async fn open(
         &self,
         chain_json: &str,
@@ -351,9 +359,10 @@ impl Keeper {
             .expect("the system has threads");
     }
 
-    /// Parses the chain configuration that the node sends, and checks it against the built-in or stored constants.
+    /// Parses the chain configuration that the node's networking code sends, and checks it against the built-in or stored chain constants.
     ///
-    /// These constants determine the ledger's current epoch. So an intruder who controls the node must not be able to change them.
+    /// The slashing protection database computes the current epoch from these constants. The check stops an attacker who controls the
+    /// networking code from changing that epoch.
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
@@ -371,10 +380,10 @@ impl Keeper {
         Ok(chain)
     }
 
-    /// Encrypts the current key shares into a share bundle, and returns it as JSON.
+    /// Returns an encrypted copy of the node's current key shares (a share bundle) as JSON.
     ///
-    /// `recipients` are public recovery keys, one per backup. Each backup contains the matching secret key, so even an old backup can
-    /// decrypt the current shares.
+    /// `recipients` are the public keys to encrypt to, one for each backup of this node. Each backup contains the matching secret key. So a
+    /// node restored from a backup can decrypt the bundle, even if the backup is older than the shares.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
@@ -391,8 +400,8 @@ impl Keeper {
         Ok(String::from_utf8_lossy(&bundle.to_json()).into_owned())
     }
 
-    /// Checks that each recipient of a share bundle is the recovery key of one of this node's backups. Without this check, an attacker
-    /// could supply its own key and decrypt the shares.
+    /// Checks the public keys in `recipients` before the key shares are encrypted to them. Each must be a recovery key, whose secret key is
+    /// in one of this node's backups. Without this check, an attacker could supply its own key and decrypt the shares.
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
@@ -409,10 +418,11 @@ impl Keeper {
         Ok(())
     }
 
-    /// Deletes the old key shares, provided that they expired more than `KEPT_EPOCHS` ago and a backup holds the current shares.
+    /// Deletes the old key shares that a key rotation replaced. Fails unless their last signing epoch was more than `KEPT_EPOCHS` epochs
+    /// ago and a backup holds the current shares.
     ///
-    /// The node requests the deletion only after its peers have reported their own backups. This function does not check those reports: it
-    /// runs in the process that holds the key shares, which cannot verify them.
+    /// The node's networking code requests the deletion only after the peers have reported that they have backups too. This function cannot
+    /// verify that condition, and does not check it.
     fn delete_old_shares(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
@@ -465,10 +475,11 @@ impl Keeper {
     }
 }
 
-/// Reads the keystores. Fails if the slashing protection database is missing and must not be created.
+/// Reads the keystores, or returns `None` if no keystore directory is configured. Fails if the slashing protection database is missing and
+/// nothing in the data directory allows creating an empty one.
 ///
-/// A directory that Charon has used has no such database. At the first start there, this function writes a marker file that permits
-/// creating one. `is_trial` means that the caller only tests whether the node could start, so no marker is written.
+/// Charon keeps no such database, so the first start after migrating from Charon writes a marker file that allows creating one. `is_trial`
+/// means that the caller only tests whether the node could start, so no marker is written.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],

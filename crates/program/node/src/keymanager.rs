@@ -21,7 +21,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::{Config, SwitchKeyManager};
 
-/// How often the node checks for a next lock. Also the initial backoff after a failed import.
+/// How often the node checks whether a cluster change has produced new keystores to import through the keymanager API. Also the initial
+/// backoff after a failed import.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum backoff after a failed import: one mainnet slot.
@@ -30,8 +31,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(12);
 /// The error from a failed keystore import.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Tracks which keystores have so far failed to import into the keymanager. Contains "present" for those of the current cluster lock, and
-/// "next" for those of the pending one.
+/// Tracks which sets of keystores have so far failed to import through the keymanager API. There are two possible entries: `"present"` for
+/// the keystores in use, and `"next"` for those that a cluster change has produced but the node has not switched to yet.
 pub(crate) type FailedImports = tokio::sync::watch::Sender<BTreeSet<&'static str>>;
 
 struct Delivery {

@@ -30,8 +30,8 @@ pub(crate) fn share_heaps() {
     }
 }
 
-/// Once per slot, drops the network layer's copies of the slot's blocks and returns free heap pages to the system. This blocks allocations,
-/// so it runs late in the slot when no duty is due. Never returns.
+/// Once per slot, drops the beacon blocks in the P2P decoder's cache and returns free heap pages to the system. Other threads may have to
+/// wait to allocate memory meanwhile, so it runs late in the slot when no duty is due. Never returns.
 pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<Spec>) {
     let before_slot_ns = spec.slot_duration_ns() / 12;
     let mut slot = Slot(0);

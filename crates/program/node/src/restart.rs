@@ -18,7 +18,8 @@ pub enum RestartReason {
     Forks,
     /// A cluster change has produced a new cluster lock, and the node must load it.
     NextLock,
-    /// A confined node has to leave the sandbox for a ceremony, or an unconfined one can be confined again.
+    /// The node has to leave its sandbox because a key ceremony needs access to the key shares, or it can return to the sandbox after a key
+    /// ceremony or a restore.
     Confinement,
 }
 

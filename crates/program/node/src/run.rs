@@ -1,5 +1,5 @@
-//! Runs a node alongside its keeper, which holds the key shares. The keeper always runs in this process. The node runs in a sandboxed child
-//! process, or in this process if it is not sandboxed.
+//! Runs the two parts of `phalanx run`: the keeper, which holds the key shares, and the node, which does the networking and the duties. The
+//! keeper runs in the main process. The node runs in a sandboxed child process, or also in the main process if there is no sandbox.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;

@@ -45,7 +45,8 @@ const RESULTS: usize = 4_096;
 /// How often a node that is shutting down gracefully checks whether the engine may stop.
 const LEAVE_CHECK: Duration = Duration::from_millis(20);
 
-/// The engine and the components that the runtime connects it to.
+/// Everything that the runtime needs: the duty engine (the state machine that runs validator duties), and the network, beacon node and
+/// storage handles that perform its I/O.
 pub(crate) struct Components {
     pub(crate) engine: Engine,
     pub(crate) clock: Clock,
@@ -58,12 +59,13 @@ pub(crate) struct Components {
     pub(crate) exits: ExitStore,
     /// Persists selection proofs across restarts.
     pub(crate) selections: SelectionStore,
-    /// The selection proofs that were stored before this start.
+    /// The partial selection proofs that an earlier run of the node saved to disk, each set with the peer that signed it.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
     pub(crate) data: DataDirectory,
     /// The slot in which the new key shares start signing. Only set on the first start with those shares.
     pub(crate) new_shares_begin: Option<eth::Slot>,
-    /// Passes the highest epochs and slots that each peer has been seen to sign to the task that stores them.
+    /// The channel to the task that saves the peers' watermarks to disk. These are the highest epochs and slots that this node has seen
+    /// each peer sign.
     pub(crate) peer_watermarks: watch::Sender<parking_lot::Mutex<PeerMemory>>,
     /// The state of the brake, which halts signing after a validator is slashed. Initially holds the record from disk, then passes the
     /// engine's updates on to be stored.
@@ -89,8 +91,8 @@ pub(crate) struct Runtime {
     /// The response channel for each pending validator client request.
     waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
-    /// The query that the engine is currently handling, in which a peer asks for the highest epochs and slots that this node has seen it
-    /// sign.
+    /// The peer's query that the duty engine is currently handling, with the channel for the response. A peer asks for the highest epochs
+    /// and slots in its own signatures, as seen by this node, to detect whether its slashing protection database was rolled back.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
     /// When the runtime was created.
@@ -103,7 +105,7 @@ pub(crate) struct Runtime {
     result_sender: mpsc::Sender<Input>,
     tasks: TaskTracker,
     slot: eth::Slot,
-    /// How far wall time was ahead of the node's clock in the last comparison sent to the engine, in nanoseconds.
+    /// How far the system time was ahead of the node's monotonic clock, in nanoseconds, as last reported to the duty engine.
     wall_ahead_ns: i64,
     is_clock_wrong: bool,
     /// When the last clock drift warning was logged.
@@ -116,10 +118,10 @@ pub(crate) struct Runtime {
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The versions, protocols and block types that the cluster has negotiated, as last logged. Kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// The new chain head, if the engine chose one while handling the current input.
+    /// The new chain head, if the duty engine (the state machine that runs the duties) chose one while handling the current input.
     ///
-    /// Afterwards, the runtime checks whether this head is a block that the cluster agreed on and a peer published. If so, it sends the
-    /// engine a `Published` input, so that the proposal does not count as missed.
+    /// The head may be the cluster's own block, published by a peer. The runtime checks for that afterwards and tells the engine, so that
+    /// the proposal does not count as missed.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }
@@ -230,7 +232,8 @@ impl Runtime {
         self.parts.peer_watermarks.send_replace(self.parts.engine.memory().into());
     }
 
-    /// Feeds the engine an input, and then the consensus messages that it sent to itself.
+    /// Passes `input` to the duty engine. If the engine broadcasts consensus messages as a result, passes those back in too, because this
+    /// node also counts as a recipient.
     fn step(&mut self, input: Input) {
         self.step_from(None, input);
     }

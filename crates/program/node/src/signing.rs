@@ -236,11 +236,11 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The built-in validator client's read-only view of the slashing protection database. It only permits signing messages that the engine has
-/// already recorded there, so the client cannot sign anything that the engine has withheld.
+/// The built-in validator client's read-only view of the slashing protection database. The client may sign only blocks and attestations
+/// that the duty engine has already approved and recorded there.
 ///
-/// The client's requests record nothing. This matters when a lagging beacon node assigns validators to the wrong slot: a record would stop
-/// them from attesting in the correct one.
+/// The client's own requests record nothing. Otherwise, if a lagging beacon node assigned a validator to the wrong slot, the recorded
+/// attestation would stop the validator from attesting in the correct slot.
 #[derive(Debug)]
 struct ClientPermits {
     ledger: CustodyHandle,

@@ -46,8 +46,8 @@ const BEACON_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The interval between log lines about a beacon node that is not responding yet at startup.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Starts a node and runs it until shutdown. `unconfined_reason` is set if the node runs without a sandbox, in the process that holds the
-/// key shares.
+/// Starts a node and runs it until shutdown. `keeper` is its connection to the code that holds the key shares. `unconfined_reason` says why
+/// the node runs without a sandbox, and is `None` if it is sandboxed.
 pub(crate) async fn start_and_run(
     config: Config,
     keeper: Link,
@@ -232,7 +232,7 @@ struct Setup {
     tls: Option<Tls>,
     validator_api: Option<TcpListener>,
     monitoring: Endpoint,
-    /// The URL at which `monitoring` serves the dashboard once the node runs.
+    /// The dashboard's URL. The monitoring HTTP server serves it once the node runs.
     dashboard: Option<String>,
     alerts: Alerts,
     failed_imports: keymanager::FailedImports,

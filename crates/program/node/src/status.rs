@@ -47,7 +47,8 @@ impl Status {
         change(&mut self.observations.lock())
     }
 
-    /// Reads the observations under a lock that duties also wait for, so `read` must not block or access the status again.
+    /// Calls `read` with the latest observed state of the node, its peers and its beacon nodes. This holds a mutex that duties also wait
+    /// for, so `read` must not block or access the status again.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Observations) -> T) -> T {
         read(&self.observations.lock())
     }
@@ -66,7 +67,8 @@ impl Status {
         log_new_gaps(gaps, &previous);
     }
 
-    /// Records the Gloas readiness problems that a real duty revealed, and logs any new ones.
+    /// Records whether `component` handled Gloas work for an actual duty, as opposed to a test request. `gaps` lists the problems with its
+    /// Gloas support, and is empty if it succeeded. Logs any new problems.
     pub(crate) fn note_gloas_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
         log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
         let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };

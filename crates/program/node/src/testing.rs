@@ -13,7 +13,8 @@ use store::clock::EpochClock;
 
 use crate::Config;
 
-/// Writes this lock and the key of node 1, and returns the configuration of that node.
+/// Writes the cluster lock `json`, and the identity key of the node with index 1 in `cluster`, into the directory `place`. Returns that
+/// node's configuration.
 pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config {
     fs::write(place.join("lock"), json).expect("written");
     fs::write(place.join("key"), cluster.nodes[1].key.to_text().as_bytes()).expect("written");
@@ -35,7 +36,7 @@ pub(crate) fn in_memory(validators: &[GroupKey]) -> Custody {
     Custody::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
 }
 
-/// Builds a permit request for a validator's attestation with source epoch 0 and this target epoch.
+/// Builds a request for the slashing protection database's permission to sign an attestation with source epoch 0 and target epoch `target`.
 pub(crate) fn vote_request(key: GroupKey, target: u64) -> Request {
     use eth::{Epoch, Root, Slot};
     let what = slashing::Signable::Attestation { source: Epoch(0), target: Epoch(target) };
@@ -44,7 +45,8 @@ pub(crate) fn vote_request(key: GroupKey, target: u64) -> Request {
     Request { duty, items }
 }
 
-/// Requests a permit for a validator's attestation with source epoch 0. Returns the rejection code if the ledger refuses.
+/// Asks the slashing protection database for permission to sign an attestation with source epoch 0 and target epoch `target`. Returns the
+/// rejection code if it refuses.
 pub(crate) async fn vote(
     ledger: &custody::CustodyHandle,
     key: GroupKey,

@@ -1,4 +1,4 @@
-//! A cheap copy of an engine input, queued for the writer thread, which encodes it later.
+//! Makes cheap copies of the duty engine's inputs for the duty trace. A background thread later encodes the copies and writes them to disk.
 
 use bls::ShareIndex;
 use cluster::GroupKey;
@@ -21,10 +21,12 @@ use super::whole_block;
 /// the same bytes, which compress well. The reader derives the real index from the sender.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
 
-/// The estimated size of an input in bytes, excluding its list items.
+/// The estimated memory in bytes that any queued copy of a duty engine input uses. Variable-size contents, such as lists of signatures, are
+/// counted on top.
 pub(super) const INPUT_BYTES: usize = 1 << 10;
 
-/// The estimated size in bytes of one signature or duty in a list, including its associated data.
+/// The estimated size in bytes of one list item, such as a signature with its message. Used to limit the memory for inputs, such as peers'
+/// messages, that are waiting to be recorded for `phalanx replay`.
 const ITEM_BYTES: usize = 512;
 
 /// The size in bytes of an aggregate that covers all committees.
@@ -87,7 +89,8 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
 
 /// A copy of an engine input that is waiting to be encoded and written to the recording.
 pub(crate) enum InputCopy {
-    /// A small input, already converted to its recorded form.
+    /// An input that is small enough to convert immediately to a line of the duty trace. The other variants are converted later, on the
+    /// writer thread.
     Line(Box<Line>),
     Consensus {
         from: PeerIndex,

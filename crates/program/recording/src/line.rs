@@ -1,4 +1,4 @@
-//! Converts between engine inputs and the lines of a recording.
+//! Converts between the duty engine's inputs and the JSON lines of a duty trace, the recording that `phalanx replay` reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,8 +41,10 @@ impl Line {
         if source == 0 { self } else { Line::From { source, input: Box::new(self) } }
     }
 
-    /// Converts an engine input to a line of the recording. Inputs that can be large, such as peer messages and fetched duty data, are
-    /// encoded separately through `InputCopy`, and only yield `Line::Tick` here.
+    /// Converts an input of the duty engine to a line of the duty trace.
+    ///
+    /// Does not handle inputs that can be large, such as peer messages and fetched duty data, and returns `Line::Tick` as a placeholder for
+    /// them. `InputCopy` encodes those on the writer thread.
     pub(super) fn of(input: &Input) -> Line {
         match input {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),
@@ -165,8 +167,10 @@ impl Line {
         }
     }
 
-    /// Decodes the input that this line records. A permit (the slashing protection database's permission to sign) is returned as the list
-    /// of its validators, because only that database can create a real one.
+    /// Decodes this line of a duty trace into the duty engine input that it records.
+    ///
+    /// A permission to sign cannot be recreated, because only the slashing protection database can issue one. For such a line, the result
+    /// lists the validators that were permitted to sign instead.
     pub(super) fn input(self, preset: Preset, codec: &Codec) -> Result<Recorded, String> {
         let (named, line) = match self {
             Line::From { source, input } => (Some(source), *input),
@@ -363,7 +367,7 @@ impl Line {
 /// The decoded content of a line in a recording.
 pub(super) enum Recorded {
     Input(Input),
-    /// The ledger granted a permit for the duty to these validators.
+    /// The slashing protection database allowed these validators to sign for this duty.
     Permit(Duty, Vec<GroupKey>),
 }
 
@@ -375,8 +379,10 @@ fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Ar
     whole_block::restore(proposal, ssz.0, blob_bytes).map(Arc::new)
 }
 
-/// Recreates a ledger rejection from its code, which is all that is recorded. The engine only distinguishes storage failures and expired
-/// key shares from all other rejections.
+/// Recreates the slashing protection database's refusal to sign from its reason code, which is all that the duty trace stores.
+///
+/// The result is approximate. The duty engine only distinguishes three cases: a storage failure, key shares that are past their last
+/// signing epoch, and anything else.
 fn rejection(code: &str) -> Rejection {
     match code {
         "store_failed" | "ledger_closed" => Rejection::LedgerClosed,
@@ -418,7 +424,8 @@ impl Duties {
         self.epoch
     }
 
-    /// Whether the beacon node reported all kinds of duties.
+    /// Returns true if the epoch's duties are complete: no kind of duty, such as attester or proposer, is unknown because the beacon node
+    /// failed to report it.
     pub(super) fn are_whole(&self) -> bool {
         self.unknown.is_empty()
     }

@@ -1,7 +1,7 @@
-//! Limits how many bytes of inputs the recorder accepts from each peer, and from the node itself.
+//! Limits how many bytes of duty engine inputs are written to the duty trace for each peer, and for the node itself.
 //!
-//! Inputs are recorded before the engine validates them. Without a per-peer limit, one peer could fill the memory while the disk is slow,
-//! keep the ledger's disk busy, and push everything else out of the recordings within seconds.
+//! Inputs are recorded before they are validated. Without a per-peer limit, one peer could fill the memory while the disk is slow, keep the
+//! disk that holds the slashing protection database busy, and push everything else out of the trace within seconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,17 @@ use duty::Time;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of bytes of inputs from one source, such as a peer, that may wait to be written to the recording. This is also a
-/// peer's burst limit, enough for three messages with the largest blocks.
+/// The maximum number of bytes from one peer, or from the node itself, that may be queued for writing to the duty trace.
+///
+/// This is also the burst size of each peer's rate limit, enough for three messages with the largest blocks.
 pub(super) const WAITING_BYTES: usize = 32 << 20;
 
-/// The sustained rate at which one peer's inputs are recorded, in bytes per slot.
+/// The sustained rate limit for writing one peer's messages to the duty trace, in bytes per slot. It keeps one peer from flooding the
+/// trace.
 pub(super) const BYTES_PER_SLOT: usize = 4 << 20;
 
-/// The recording quota of each input source. The key `None` is the node itself.
+/// Limits how many bytes each peer's messages may add to the recording of the node's inputs, which `phalanx replay` reads. The key `None`
+/// in `sources` is for the node's own inputs.
 pub(super) struct Quotas {
     slot_ns: i64,
     sources: BTreeMap<Option<PeerIndex>, Quota>,
@@ -35,8 +38,10 @@ impl Quotas {
         Quotas { slot_ns, sources: BTreeMap::new() }
     }
 
-    /// Reserves `bytes` from the source's quota, or returns `None` if that would exceed it. The bytes count as queued until the permit is
-    /// dropped.
+    /// Reserves `bytes` in the duty trace's write queue for an input from the peer `from`, or from the node itself if `from` is `None`. The
+    /// reservation lasts until the returned permit is dropped.
+    ///
+    /// Returns `None` if the sender would have too many bytes queued, or is a peer that would exceed its rate limit.
     pub(super) fn take(
         &mut self,
         from: Option<PeerIndex>,

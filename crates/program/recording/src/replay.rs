@@ -67,7 +67,8 @@ pub struct Step<'a> {
     pub outputs: &'a [Output],
     /// True if the step is only routine status traffic: an unchanged status arrived from a peer, or it was time to send this node's own.
     pub is_routine: bool,
-    /// Whether the cluster is known to use the fast protocol.
+    /// Whether the cluster is known to use the fast protocol, Phalanx's extension of Charon's protocol. That requires all peers to support
+    /// it.
     pub is_fast: bool,
     /// The chain's configuration.
     pub spec: &'a Spec,
@@ -161,7 +162,8 @@ struct Actor {
     engine: Engine,
     codec: Codec,
     spec: Arc<Spec>,
-    /// The engine's permit request to the ledger for each duty.
+    /// For each duty, the duty engine's latest request to the slashing protection database for permission to sign. Kept to recreate the
+    /// recorded response.
     requests: BTreeMap<Duty, Request>,
     /// The latest status from each connected peer, formatted for display.
     statuses: BTreeMap<PeerIndex, String>,
@@ -250,7 +252,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Returns true if the input is a peer status identical to the previous one on that connection.
+    /// Returns true if `input` is a peer's periodic status message that is unchanged since the previous one on that connection. Compares
+    /// and remembers `shown`, the message formatted as text.
     fn repeats_status(&mut self, input: &Input, shown: &str) -> bool {
         match input {
             Input::Message { from, message: PeerMessage::Status(_) } => {
@@ -265,8 +268,10 @@ impl Actor {
     }
 }
 
-/// Recreates a recorded permit to sign. Only a slashing protection database can create a permit, so this sets up an in-memory one that
-/// allows the `granted` validators and refuses the others in `request`. Its permits are never used to sign.
+/// Recreates, for a replay, the slashing protection database's permission for the `granted` validators to sign.
+///
+/// Only such a database can create a `Permit`, so this sets up an in-memory one that allows those validators and refuses the others in
+/// `request`. This is safe because a replay signs nothing.
 fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Rejection> {
     let Some(request) = request else { return Err(Rejection::LedgerClosed) };
     let closed = |_| Rejection::LedgerClosed;

@@ -26,18 +26,19 @@ pub(super) struct Header {
     pub(super) takes_builders: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) min_bid_gwei: u64,
-    /// Whether the engine may skip the rollback check, in which peers confirm that its slashing protection database is up to date. True for
-    /// a recording file that began after the node's startup, because the check had already passed.
+    /// Whether the duty engine may sign without first having its peers confirm that the slashing protection database is up to date. Also
+    /// true if this file was started after the engine had begun its work, as after a file rotation. The check is then assumed to have
+    /// passed.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
-    /// The length in epochs of a doppelganger check that had not finished when the file was started.
+    /// The total length in epochs of the doppelganger check, if it had not finished when this duty trace file was started. Otherwise zero.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) doppelganger_epochs: u64,
     /// Whether the doppelganger check runs because the node was restored from a backup.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
-    /// The newest protocol that the engine supports. This field and `needs_full_blocks` are missing in recordings from before the fast
-    /// protocol.
+    /// The newest consensus protocol that the node supports: Charon's, or Phalanx's own (`Fast`). Recordings from releases that had only
+    /// Charon's lack this field and `needs_full_blocks`.
     #[serde(default = "charon", skip_serializing_if = "is_charon", with = "ProtocolNames")]
     pub(super) protocol: Protocol,
     #[serde(default, skip_serializing_if = "is_false")]
@@ -48,7 +49,8 @@ pub(super) struct Header {
     pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
-    /// The ID of the first job that the engine starts after the header.
+    /// The ID of the first background job, such as a signature verification, that the duty engine starts in this file. Recorded results
+    /// refer to their jobs by ID.
     pub(super) next_job: u64,
     pub(super) genesis: Genesis,
     pub(super) spec: BTreeMap<String, String>,
@@ -77,7 +79,8 @@ fn is_charon(protocol: &Protocol) -> bool {
     *protocol == Protocol::Charon
 }
 
-/// The recorded form of the engine's [`BeaconRules`].
+/// The recorded form of [`BeaconRules`]: each beacon node's role (main, fallback or spare), and how many must agree on an attestation's
+/// source and target.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct BeaconNodes {
     roles: Vec<RoleName>,
@@ -116,7 +119,8 @@ impl BeaconNodes {
     }
 }
 
-/// The cluster parameters that are needed to recreate the engine for a replay.
+/// The cluster parameters stored in a duty trace. `phalanx replay` needs them to recreate the duty engine before feeding it the recorded
+/// inputs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Cluster {
     /// The nodes' public keys, by operator.
@@ -151,7 +155,7 @@ pub(super) type DutyName = (Slot, u8);
 /// A validator's public key, its fee recipient, and its previous fee recipients with their last epochs.
 pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
 
-/// The recorded form of one engine input.
+/// The recorded form of one event that was fed to the duty engine, such as a timer tick, a peer's message or a beacon node's response.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line {
@@ -179,19 +183,19 @@ pub(crate) enum Line {
         consensus_gwei: Option<u64>,
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// If the value is a blinded block: the full block with its payload, and the number of trailing bytes of blobs and proofs that were
-        /// omitted.
+        /// If `value` is a blinded block: the SSZ of the unblinded block, cut off before its blob proofs and blobs, and the number of bytes
+        /// cut off. A replay fills those bytes with zeros.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         whole_block: Option<(Bytes, usize)>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         committed_by_parent: Option<eth::Hash32>,
     },
-    /// Wraps an input to record where it came from. `source` is the index of a beacon node or a peer. The wrapper is used only where the
-    /// default would be wrong:
+    /// Wraps an input to record where it came from. `source` is the index of a beacon node or a peer. An input without this wrapper is read
+    /// as follows:
     ///
-    /// - A beacon node's input is from beacon node 0 by default.
-    /// - A failed fetch has no specific beacon node by default.
-    /// - A consensus message is delivered by its signer by default.
+    /// - A failed fetch is attributed to no particular beacon node.
+    /// - Any other beacon node input came from beacon node 0.
+    /// - A consensus message came directly from the peer that signed it.
     From {
         source: u8,
         input: Box<Line>,
@@ -204,7 +208,8 @@ pub(crate) enum Line {
     FetchFailed(DutyName),
     /// The head slot that a healthy, synced beacon node reported in its sync status.
     HeadSlot(Slot),
-    /// The sync status of a beacon node that is syncing or has no working execution client.
+    /// The sync status of a beacon node that is syncing or has no working execution client. A healthy beacon node's status is recorded as
+    /// `HeadSlot` instead.
     SyncStatus {
         head_slot: Slot,
         #[serde(default, skip_serializing_if = "is_false")]
@@ -234,11 +239,11 @@ pub(crate) enum Line {
         /// field and `of_slot`.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// True if the beacon node knows `block`, the block root that it was asked to look up, and that block is from the duty's own slot.
+        /// True if the beacon node knows `block`, and that block was proposed in the slot of this line's `duty`.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would skip. Otherwise 0. These are the
-        /// blocks that the beacon node has verified after `block` and before the duty's slot.
+        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would orphan. These are the verified blocks
+        /// after `block` and before the duty's slot. Otherwise 0.
         ///
         /// The count is capped at 2, because validation treats all higher counts the same. See [`duty::BlockPosition`] for this field and
         /// `checkpoint`.
@@ -257,8 +262,10 @@ pub(crate) enum Line {
     Consensus(Bytes),
     /// A consensus message in Phalanx's own wire format. `values` holds the proposed values, such as blocks, that were attached to it.
     ///
-    /// Used if Charon's encoding cannot represent the message. That is when it refers to a value that is not attached, or carries a block
-    /// that a Phalanx node has blinded itself.
+    /// Used for the two kinds of message that Charon's encoding cannot represent:
+    ///
+    /// - one that refers to a value without attaching it;
+    /// - one whose block was blinded by a Phalanx node, rather than received blinded from a builder.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -276,9 +283,11 @@ pub(crate) enum Line {
     Partials {
         from: u8,
         set: Bytes,
-        /// The 8-byte hashes that stand in for the partial signatures, in validator key order. Present from recording format 3 on. If
-        /// present, `set` has zeroed signatures and is encoded as if the cluster's first peer had sent it. That makes `set` identical for
-        /// all peers, so it compresses well.
+        /// An 8-byte hash of each partial signature, concatenated in validator key order. Hashes suffice for a replay, because the duty
+        /// engine only compares signatures for equality. Present from recording format 3 on.
+        ///
+        /// If present, the signatures in `set` are zeroed and its share index is always 1. All peers' sets are then identical, so they
+        /// compress well.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marks: Option<Bytes>,
     },
@@ -294,8 +303,8 @@ pub(crate) enum Line {
         ahead_ns: i64,
         /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. It is half the measurement's round trip time.
         ///
-        /// In older recordings, `ahead_ns` already allows for the margin. They lack this field and `wall_ahead_ns` (the offset of local
-        /// wall time from the monotonic clock), so both are read as 0.
+        /// Older recordings lack this field and `wall_ahead_ns` (the offset of the local system time from the monotonic clock), so both are
+        /// read as 0. Their `ahead_ns` already allows for the margin.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -354,7 +363,7 @@ fn is_false(flag: &bool) -> bool {
 /// A recorded watermark: the source and target epochs of an attestation, and the slot of a block.
 pub(super) type Mark = (Option<(Epoch, Epoch)>, Option<Slot>);
 
-/// The validators that the ledger granted a permit for. It refused the others in the request.
+/// The validators that the slashing protection database permitted to sign. It refused the others in the request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Granted(pub(crate) Vec<PublicKeyBytes>);
 
@@ -391,7 +400,8 @@ struct HeadNames {
     is_optimistic: bool,
 }
 
-/// The recorded form of a validator client's query. Older recordings store the fields unnamed, in this order.
+/// Defines how a validator client's query (`ClientQuery`) is serialised in a duty trace. Older traces store each variant's fields without
+/// names, so the fields must stay in the order declared here.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "ClientQuery")]
 enum QueryNames {

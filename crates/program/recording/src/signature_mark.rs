@@ -15,7 +15,8 @@ pub(super) fn mark(signature: &SignatureBytes) -> [u8; MARK] {
     *hash.first_chunk().expect("a hash has 32 bytes")
 }
 
-/// Builds the placeholder signature that the engine sees in a replay: `mark`, the real signature's truncated hash, followed by zeros.
+/// Builds the placeholder that stands in for a signature when a duty trace is replayed. It consists of `mark`, the real signature's
+/// truncated hash, followed by zeros.
 pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     let mut bytes = [0; 96];
     bytes[..MARK].copy_from_slice(&mark);

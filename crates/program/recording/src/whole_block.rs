@@ -5,11 +5,12 @@
 
 use eth::{Fork, Proposal};
 
-/// The maximum size in bytes of the blobs and proofs that a replay fills in with zeros. No real block exceeds it, because the node rejects
-/// larger block responses from beacon nodes.
+/// The maximum size in bytes of a block's blobs and blob proofs. A duty trace records only their length, and replaying it substitutes that
+/// many zero bytes. No real block exceeds the limit, because the node rejects larger block responses from beacon nodes.
 const MOST_BLOB_BYTES: usize = 128 << 20;
 
-/// Returns the block's SSZ up to its blob proofs, and the number of bytes that follow.
+/// Cuts the blob proofs and blobs, which come last, off a full block's SSZ encoding, because they are too large for the duty trace. Returns
+/// the remaining SSZ and the number of bytes that were cut off.
 pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     let ssz = block.to_ssz();
     // The SSZ begins with the offsets of the block, from Gloas on of the payload envelope, and of the proofs.
@@ -19,7 +20,8 @@ pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     (kept, left_out.len())
 }
 
-/// Rebuilds a full block from the output of [`cut`] and the block's blinded form, with zeros for the omitted blobs and proofs.
+/// Rebuilds a full block from `ssz`, its encoding after [`cut`] removed the blob proofs and blobs. Appends `blob_bytes` zero bytes in their
+/// place. `blinded`, the same block in blinded form, supplies the fork and preset.
 pub(super) fn restore(blinded: &Proposal, mut ssz: Vec<u8>, blob_bytes: usize) -> Result<Proposal, String> {
     if blob_bytes > MOST_BLOB_BYTES {
         return Err(format!("it has a block with {blob_bytes} bytes of blobs"));

@@ -46,10 +46,10 @@ const LEVEL: i32 = 1;
 /// The window only has to cover about one slot of inputs. Most repetition is within a slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 22;
 
-/// The size in bytes from which a line counts as large, as when it holds a block with blobs or many transactions.
+/// The size in bytes from which a recorded line counts as large, as when it holds a block with blobs or many transactions.
 ///
-/// The compression window takes up memory only as it fills. A small cluster's usual lines need hours to fill it, but a few large lines are
-/// enough. So the writer starts a new zstd frame one slot after the last large line, which frees that memory.
+/// A few large lines fill zstd's compression window, which takes up memory only as it fills. A small cluster's usual lines need hours for
+/// that. So once a slot has passed without another large line, the writer starts a new zstd frame to free the memory.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -72,9 +72,10 @@ pub struct RecorderConfig {
     pub doppelganger_epochs: u64,
     /// Whether the doppelganger check follows a restore from a backup.
     pub is_restored: bool,
-    /// The engine's consensus rules. The recording stores only the two configurable ones: the protocol, and whether full blocks are needed.
+    /// The duty engine's consensus rules. The recording stores only the two configurable ones: whether the node supports Phalanx's own
+    /// consensus protocol besides Charon's, and whether its validator client needs unblinded blocks.
     pub rules: ConsensusRules,
-    /// The roles and agreement rules of this node's beacon nodes.
+    /// Each beacon node's role (main, fallback or spare), and how many must agree on an attestation's source and target.
     pub beacon_nodes: BeaconRules,
     /// When the engine started.
     pub began: Time,
@@ -86,7 +87,8 @@ pub struct RecorderConfig {
     pub peers: Vec<cluster::NodePublicKey>,
 }
 
-/// The runtime's handle for recording inputs. It queues them for the writer thread without blocking.
+/// A handle for recording the duty engine's inputs, such as peer messages and beacon node responses, for a later replay. It queues them for
+/// the writer thread without blocking.
 pub struct Recorder {
     sender: mpsc::Sender<Message>,
     quotas: Quotas,
@@ -102,7 +104,7 @@ enum Message {
         /// This input's share of the limit on queued bytes from its source, such as a peer. Released once the input is written.
         waiting: OwnedSemaphorePermit,
     },
-    /// Write the inputs so far to the file.
+    /// Flush the compressor's buffer, so that everything recorded so far reaches the current recording file.
     Flush,
 }
 
@@ -161,7 +163,8 @@ struct Open {
     began: Time,
     /// The file's length at the last flush.
     bytes: u64,
-    /// When the latest large line (one that holds a big block) was written. `None` if the current zstd frame has no large line.
+    /// When the latest line of at least `LARGE_LINE` bytes was written. One slot later, the writer starts a new zstd frame to free the
+    /// compressor's memory. `None` if the current frame has no such line.
     large_line_at: Option<Time>,
 }
 

@@ -54,8 +54,11 @@ const LINGER: Duration = Duration::from_secs(10);
 /// How long a node waits for other operators at each step of cluster setup or of a ceremony.
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// A ceremony in a running cluster aborts unless the new lock is signed this many epochs before the old shares expire. Operators need that
-/// time to move the new keystores to their signers, or to cancel the expiry, which is recorded in their slashing protection databases.
+/// The minimum number of epochs between signing the new cluster lock and the expiry of the old key shares, when a running cluster replaces
+/// its shares. If less time remains, the key ceremony aborts.
+///
+/// Operators need that time to move the new keystores to their signers, or to keep the old shares by removing the expiry from their
+/// slashing protection databases.
 pub const SPARE_EPOCHS: u64 = 2;
 
 /// This node's configuration for a ceremony.
@@ -63,13 +66,15 @@ pub const SPARE_EPOCHS: u64 = 2;
 pub struct Options {
     /// What the ceremony creates, and which operators take part.
     pub plan: Plan,
-    /// The path of the journal, which exists until the ceremony is over.
+    /// The path of the journal, a log of the key ceremony's inputs from which a restarted node resumes. It exists until the ceremony is
+    /// over.
     pub journal_file: PathBuf,
     /// The directory for the ceremony's output. It must be empty or not exist.
     pub output_directory: PathBuf,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
-    /// The passphrase of the keystores and the journal. Without one, each keystore gets a password file.
+    /// The passphrase that encrypts the new keystores and `journal_file`, the log from which an interrupted key ceremony resumes. Without
+    /// one, each keystore gets a password file.
     pub passphrase: Option<custody::Passphrase>,
     /// The minor version of Charon whose ceremony protocol is used. All operators must use the same.
     pub charon_version: CharonVersion,
@@ -83,10 +88,10 @@ pub struct Options {
     pub p2p_relays: Vec<RelaySource>,
     /// Peer addresses that override those in the peers' node records.
     pub p2p_peers: Vec<PeerAddress>,
-    /// The public keys of the invitations that the operators joined with.
+    /// For each invited operator, the public key of the temporary identity that is derived from their invitation.
     ///
-    /// Each invitation yields a temporary key, which a node connects with only until it switches to its own key for the ceremony. So a
-    /// connection with an invitation's key now means that someone else has a copy of the invitation. Such a connection aborts the ceremony.
+    /// An invited node uses that identity only to join, and takes part in the key ceremony with its own identity key. If one of these keys
+    /// connects during the ceremony, someone else has a copy of the invitation, and the ceremony aborts.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
     /// Another operator's copy of the finished lock. Used if this node missed the end of the ceremony and its peers have left.
     pub finished_lock: Option<Lock>,
@@ -103,15 +108,17 @@ pub struct Options {
 
 /// Settings for running a ceremony over the existing connections of a running cluster.
 pub struct InSubprotocol {
-    /// The side channel on the cluster's connections that carries the ceremony's messages. Its name comes from [`subprotocol_name`].
+    /// The named channel that carries the key ceremony's messages, multiplexed over the cluster's existing connections. Its name comes from
+    /// [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
-    /// Cancelling this token aborts the ceremony. The old key shares then stay valid: their last epoch is removed from the slashing
-    /// protection database. Cancelling has no effect once this node has signed the new lock.
+    /// Cancelling this token aborts the key ceremony. The current key shares then stay valid: the expiry that the ceremony set for them is
+    /// removed from the slashing protection database. Cancelling has no effect once this node has signed the cluster lock that the ceremony
+    /// creates.
     pub call_off: CancellationToken,
 }
 
-/// Returns the subprotocol name for the ceremony that executes `suggestion`. It includes the ID, so nodes that approved different
-/// suggestions never end up in the same ceremony.
+/// Returns the name of the network channel for the key ceremony that carries out the suggested cluster change `suggestion`. The name
+/// includes that ID, so nodes that approved different changes never end up in the same ceremony.
 pub fn subprotocol_name(suggestion: reconfiguration::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
@@ -133,7 +140,7 @@ pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -
 pub enum Progress {
     /// The ceremony has reached a new stage, or the set of peers that it is waiting for has changed.
     Waiting {
-        /// The stage.
+        /// The stage that this node has reached in the key ceremony.
         stage: Stage,
         /// The operators that this node is waiting for. Empty while this node itself is working.
         missing: Vec<OperatorName>,
@@ -152,11 +159,13 @@ pub enum Progress {
     },
     /// This node was stopped after it stored its key shares. Other operators may still need it to be online.
     LeftEarly,
-    /// The cluster's latest fee recipients may not have been carried over to the output directory. The text gives the cause and the fix.
+    /// The files that this key ceremony writes may lack the cluster's latest fee recipient changes, so earlier fee recipients could apply
+    /// again. The text gives the cause and the fix.
     FeesInDoubt(String),
-    /// A peer has aborted. This node continues, because it has signed the lock and another operator may have the finished lock.
+    /// A peer has aborted the key ceremony, but this node continues. It has already signed the new cluster lock, so another operator may
+    /// have all signatures and consider the ceremony successful.
     GaveUp {
-        /// Whether this node has the finished lock.
+        /// Whether this node already has the new cluster lock with every operator's signature.
         is_finished: bool,
         /// The peer that aborted.
         peer: OperatorName,
@@ -273,7 +282,10 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
     if ceremony.waiting().stage == Stage::Gathering { ceremony.delete_journal() } else { Ok(()) }
 }
 
-/// Checks up front that the ledger is usable for this ceremony. The ceremony itself would only query it after all operators have connected.
+/// Fails if the slashing protection database cannot be reached, or if an earlier cluster change has already set an expiry for the current
+/// key shares. Without this early check, the key ceremony would find out only after all operators have connected.
+///
+/// A ceremony that replaces the key shares skips the check if it sets no expiry itself, or if it is resuming and may have set one already.
 async fn require_ledger(options: &Options) -> Result<(), Error> {
     let Some(ledger) = &options.ledger else { return Ok(()) };
     let plan = &options.plan;

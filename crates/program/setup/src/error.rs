@@ -11,18 +11,18 @@ use error_help::{Explain, Explanation};
 pub enum Error {
     /// A flag has an invalid value.
     Setting {
-        /// The flag.
+        /// The command-line flag whose value is invalid.
         flag: &'static str,
         /// What is wrong.
         why: Explanation,
     },
     /// A request to the beacon nodes failed.
     Beacon(#[from] beacon::Error),
-    /// A validator client does not accept keystores.
+    /// A request to a validator client's keymanager API failed, or the API rejected a keystore.
     KeyManager {
         /// The keymanager's URL, with secrets removed.
         address: String,
-        /// The cause.
+        /// Why the request to the validator client's keymanager API, to list keys or import keystores, failed.
         why: String,
     },
     /// This node cannot take part in a ceremony.
@@ -39,7 +39,8 @@ pub enum Error {
     CeremonyUnsettled {
         /// A message that says why the ceremony failed, and which peers are at fault.
         why: String,
-        /// The path of this node's journal. Without the journal, the node's new shares are lost.
+        /// The path of the key ceremony's journal, this node's write-ahead log. It must be kept, because this node's new key shares can
+        /// only be recovered from it.
         journal: PathBuf,
     },
     /// The operators could not agree on a new cluster.
@@ -62,7 +63,8 @@ pub enum Error {
     Listen(#[from] net::peers::ListenError),
     /// A P2P flag has an invalid value.
     Peers(#[from] net::peers::SettingError),
-    /// The journal of the ceremony cannot be used.
+    /// The key ceremony's journal cannot be read or written. The journal is the write-ahead log from which the ceremony resumes after a
+    /// restart.
     Journal(#[from] custody::Error),
     /// A file of the data directory cannot be used.
     Store(#[from] store::Error),

@@ -26,7 +26,8 @@ pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
     gap_of_signer(&signer.name(), signer.test_gloas(spec, first_epoch(spec)?).await)
 }
 
-/// Converts the Gloas support of the signer `name` into a readiness gap. Returns `None` if support is complete.
+/// Returns the problem to report (a `Gap`) if the remote signer `name` does not fully support Gloas, or if its support is unknown. Returns
+/// `None` if support is complete.
 pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
     let response = match support {
         GloasSupport::Complete => return None,
@@ -64,7 +65,8 @@ pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> 
     }
 }
 
-/// Classifies a beacon node's failure, dropping any text that the beacon node supplied.
+/// Reduces a failed beacon node request to one of three outcomes: an HTTP status code, no response, or an unusable response. The result
+/// contains no text from the beacon node.
 fn behaviour(problem: &Problem) -> TestResponse {
     match problem {
         Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => TestResponse::Status(*code),
@@ -75,14 +77,15 @@ fn behaviour(problem: &Problem) -> TestResponse {
     }
 }
 
-/// The result of looking up the keys in the cluster's builder list on chain.
+/// The result of checking whether the builder public keys that the cluster has configured are registered on the beacon chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BuilderKeys {
-    /// The chain has no builders before Gloas.
+    /// The builders' keys were not looked up, because the chain has no builder registry until the Gloas fork has taken effect.
     TooEarly,
-    /// No beacon node serves the builders route. Even some healthy beacon nodes do not implement it.
+    /// The keys could not be looked up, because no beacon node serves the Beacon API endpoint that lists a state's builders. Even some
+    /// healthy beacon nodes do not implement it.
     NotServed,
-    /// The beacon nodes timed out or returned unusable responses.
+    /// It is unknown whether the keys belong to registered builders, because the beacon nodes timed out or returned unusable responses.
     Unknown,
     /// The keys that belong to registered builders which have not exited.
     Registered(BTreeSet<PublicKeyBytes>),
@@ -124,8 +127,8 @@ impl BuilderKeys {
         registered.map_or(without_response, BuilderKeys::Registered)
     }
 
-    /// Returns the problem to report in the Gloas readiness check if one of `builder`'s keys is inactive, or if the keys could not be
-    /// checked.
+    /// Returns the problem to show the operator if one of `builder`'s configured public keys does not belong to a builder that is
+    /// registered on chain and has not exited, or if the lookup failed. Returns `None` before Gloas, and if all keys are registered.
     pub fn gap(&self, builder: &Builder) -> Option<Gap> {
         if builder.keys.is_empty() {
             return None;
@@ -153,8 +156,11 @@ pub async fn query_builder(address: &Url) -> Result<(), String> {
     web::get(&url, STATUS_BYTES).await.map(drop)
 }
 
-/// Tests whether the execution client can check builders' promised payments. Skipped unless Gloas is scheduled and the cluster trusts some
-/// builder's promises.
+/// Tests whether the execution client at `address` can be used to verify builder payments. A Gloas bid can promise a payment inside the
+/// execution payload, which the protocol does not enforce.
+///
+/// Returns `None` if the test passes. Also returns `None`, without testing, if Gloas is not scheduled or the cluster ignores such promises
+/// from every builder in `list`.
 pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, spec: &Spec) -> Option<Gap> {
     if first_epoch(spec).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0) {
         return None;

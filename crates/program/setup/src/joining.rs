@@ -56,7 +56,7 @@ pub struct Connection {
     pub public_ip: Option<Ipv4Addr>,
     /// The result of the port mapping request to the router.
     pub mapping: net::Mapping,
-    /// Receives later updates to the port mapping.
+    /// Receives updates to `mapping`, for example if the router forwards this node's port only after setup has started.
     pub later_mapping: Option<tokio::sync::watch::Receiver<net::Mapping>>,
     /// The P2P relays through which nodes can connect.
     pub relays: Vec<RelaySource>,
@@ -69,14 +69,16 @@ pub struct Connection {
 pub struct AgreedDefinition {
     /// The cluster definition, including every node's ENR.
     pub definition: Definition,
-    /// The chain.
+    /// The Ethereum network on which the cluster will run, such as mainnet.
     pub network: Network,
     /// The addresses of the other nodes.
     pub peers: Vec<PeerAddress>,
-    /// The relays of the creator and of this operator.
+    /// The P2P relays through which to reach the other nodes: those configured on this node, and those of the operator who created the
+    /// cluster.
     pub relays: Vec<RelaySource>,
-    /// The public keys of the invitations. All operators have joined, so nobody should connect with these keys any more. Only the creator
-    /// knows them.
+    /// The temporary public key of each operator's invitation. A node connects with it only to join, and then switches to its own key. All
+    /// have joined by now, so a connection with one of these keys means that someone else has a copy of the invitation. Empty except on the
+    /// node that issued the invitations.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
 }
 
@@ -89,7 +91,7 @@ pub enum Progress {
     Params(ClusterParams),
     /// These operators have not joined yet.
     Missing(Vec<OperatorName>),
-    /// These operators have not confirmed yet.
+    /// These operators have not confirmed the cluster definition yet.
     Unconfirmed(Vec<OperatorName>),
     /// The deadline for the other operators to join and confirm, in Unix seconds.
     Until(u64),
@@ -103,7 +105,7 @@ pub enum Progress {
 
 /// The user interface of cluster setup: the operator at the terminal, or a test double.
 pub trait Operator: Send {
-    /// Shows progress.
+    /// Tells the operator how cluster setup is going, such as who has not joined yet.
     fn show(&mut self, progress: Progress);
 
     /// Returns the reason if this machine cannot run a node on the cluster's chain. An invitee checks this before it joins.
@@ -154,7 +156,8 @@ fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     others.flat_map(addresses).collect()
 }
 
-/// Waits for the operator's decision. Never resolves while no decision is pending.
+/// Waits for the operator to accept (true) or decline (false) the cluster definition. Never resolves if `deciding` is `None`, which means
+/// that no prompt is open.
 async fn decided(deciding: &mut Option<oneshot::Receiver<bool>>) -> Result<bool, Error> {
     let Some(decision) = deciding else { return std::future::pending().await };
     let decision = decision.await;

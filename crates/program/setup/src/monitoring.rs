@@ -69,8 +69,8 @@ pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 
-/// Fetches the one-line status ("Starting: ...") of the node at `address`, which is waiting for its key shares to take effect. Returns
-/// `None` if the node is unreachable or not in that state.
+/// Fetches the status headline ("Starting: ...") that the node at `address` serves while it waits for the first epoch in which its new key
+/// shares may sign. Returns `None` if the node is unreachable or is not waiting.
 pub async fn fetch_title(address: SocketAddr) -> Option<String> {
     let title = String::from_utf8(web::get_at(address, STARTING_PATH, 256).await.ok()?.to_vec()).ok()?;
     if title.starts_with("Starting: ") { Some(title) } else { None }

@@ -1,4 +1,5 @@
-//! Describes what a suggestion would change. `phalanx approve` and the dashboard show the same text.
+//! Describes a suggested cluster change, such as a new fee recipient, for the operators who are asked to approve it. `phalanx approve` and
+//! the dashboard show the same text.
 
 pub mod warnings;
 
@@ -15,8 +16,8 @@ use staking::burn::{self, Money};
 
 use crate::joining::listed;
 
-/// Describes everything that a suggestion changes, based on the lock and the cluster's current builder list, `present`. An item may span
-/// several lines.
+/// Describes for the operator everything that the suggested cluster change `content` would alter, compared with the current cluster lock
+/// and the current builder list, `present`. Each returned string may span several lines.
 pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<String> {
     let mut lines = Vec::new();
     let mut warnings = Vec::new();
@@ -97,7 +98,8 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
     lines
 }
 
-/// The addresses of each group of new validators.
+/// Returns the withdrawal address and fee recipient of each element of `groups`. A group is a set of new validators that share these two
+/// addresses.
 pub fn new_addresses(groups: &[NewValidators]) -> Vec<ValidatorAddresses> {
     let addresses = |group: &NewValidators| ValidatorAddresses {
         withdrawal: group.withdrawal.into(),
@@ -160,7 +162,8 @@ fn describe(builder: &Builder, present: &BuilderList) -> String {
     format!("{text}\n  trust    {trust}")
 }
 
-/// Returns a warning about the possible loss if the cluster trusts this builder's payment promises.
+/// Returns a warning about how much the cluster could lose per block if this builder wins with a bid that only promises a payment, and then
+/// does not pay. Returns `None` if the cluster does not count such promises from this builder (`trusted_gwei` is zero).
 pub fn cost_of_trust(builder: &Builder) -> Option<String> {
     if builder.trusted_gwei == 0 {
         return None;

@@ -1,8 +1,9 @@
 //! Detects burn addresses, from which funds can never be recovered. They are rejected on mainnet, but only cause a warning on other
 //! networks, where guides and tests use them.
 //!
-//! The address of a Lido vault on another network also counts as a burn address. `check_validators` and `validator_warnings` also warn if a
-//! validator's fee recipient does not go with its withdrawal address under Lido's rules.
+//! A Lido vault address that belongs to a different network than the cluster's also counts as a burn address. `check_validators` and
+//! `validator_warnings` also warn if a validator's addresses break Lido's rules, for example if it withdraws to Lido but its fee recipient
+//! is not Lido's rewards vault.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use eth::{Address, Version};
 
 use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONTRACT};
 
-/// The kind of funds that an address receives.
+/// Whether an address receives a validator's withdrawals or its block fees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Money {
     /// The address receives the stake, so it is a withdrawal address.
@@ -50,7 +51,8 @@ pub fn check(
     }
 }
 
-/// Returns a warning for each address that burns funds, withdrawal addresses first. Unlike `check`, it never fails.
+/// Returns a warning for each withdrawal address or fee recipient from which funds could never be recovered, withdrawal addresses first. It
+/// only warns, even on mainnet, where this module's `check` function returns an error.
 pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Address)>) -> Vec<String> {
     let warning = |(money, address)| {
         let (role, lost) = match money {
@@ -64,10 +66,10 @@ pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Addre
     BTreeSet::from_iter(payments).into_iter().filter_map(warning).collect()
 }
 
-/// Checks new validators for burn addresses, as [`check`] does. Also checks that each validator's fee recipient goes with its withdrawal
-/// address under Lido's rules.
+/// Checks new validators for burn addresses, as [`check`] does. Also checks their fee recipients: a validator that withdraws to Lido must
+/// use Lido's rewards vault, and any other validator must not use a Lido vault.
 ///
-/// Returns warnings about Lido fee recipients and, on networks other than mainnet, about burn addresses.
+/// Returns warnings about wrong fee recipients and, on networks other than mainnet, about burn addresses.
 ///
 /// # Errors
 ///
@@ -93,7 +95,10 @@ pub fn check_cluster(definition: &Definition) -> Result<Vec<String>, Burned> {
     check_validators(definition.fork_version, addresses(definition))
 }
 
-/// Returns warnings about a cluster's burn addresses and wrong Lido fee recipients. Unlike `check_cluster`, it never fails.
+/// Returns warnings about a cluster's withdrawal addresses and fee recipients. Unlike `check_cluster`, it never fails.
+///
+/// It warns about addresses from which funds can never be recovered, about a Lido validator whose fees do not go to Lido's rewards vault,
+/// and about any other validator whose fees go to a Lido vault.
 pub fn cluster_warnings(definition: &Definition) -> Vec<String> {
     validator_warnings(definition.fork_version, addresses(definition))
 }
@@ -117,7 +122,8 @@ fn addresses(definition: &Definition) -> &[ValidatorAddresses] {
     }
 }
 
-/// Describes a Lido vault that belongs to another network, or a rewards vault that is used as a withdrawal address.
+/// Returns a phrase for a warning if `address` is one of Lido's vault contracts and is used wrongly. Either the vault belongs to another
+/// network, or it is the vault for block fees but is used as a withdrawal address. Otherwise returns `None`.
 fn misplaced_vault(chain: Version, money: Money, address: Address) -> Option<String> {
     let deployment = lido::deployment_of(address)?;
     if lido::vaults(chain) != Some(deployment) {

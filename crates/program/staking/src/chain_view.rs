@@ -21,7 +21,7 @@ pub use beacon::api::{Validator, ValidatorStatus};
 /// It does not implement `Debug`, because addresses and headers may contain secrets.
 #[derive(Clone)]
 pub struct Endpoints {
-    /// The servers, in order of preference.
+    /// The base URLs of the Beacon API servers, usually beacon nodes, in order of preference.
     pub urls: Vec<Url>,
     /// Headers for every request.
     pub headers: Vec<(String, String)>,
@@ -39,11 +39,11 @@ pub struct ChainView {
 }
 
 impl ChainView {
-    /// Fetches the chain's configuration and the lock's validators. The chain constants are the built-in ones, or those that a node has
-    /// stored in its directory.
+    /// Fetches the chain's configuration, and the on-chain state of the validators in the cluster lock. If the chain's constants are built
+    /// in, or a node has stored them in `data`, rejects any endpoint that reports different ones.
     ///
     /// # Errors
-    /// No endpoint responds, or all are on a different network than the lock.
+    /// No endpoint responds, or all are on a different network than the cluster lock.
     pub async fn fetch(endpoints: Endpoints, lock: &Lock, data: &DataDirectory) -> Result<ChainView, Error> {
         let known = ChainFile::of(data).known(lock.definition.fork_version)?;
         let client = client_of(endpoints, lock, known)?;

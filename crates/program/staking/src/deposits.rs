@@ -36,7 +36,8 @@ pub struct ChainReport {
 }
 
 impl ClusterView {
-    /// Extracts the view from a node's status. Returns `None` if the slot length is zero, which no real node reports.
+    /// Extracts the state of the cluster's nodes and the chain's timing from one node's `/status.json`. Returns `None` if the slot length
+    /// is zero, which no real node reports.
     pub fn of(status: NodeStatus) -> Option<ClusterView> {
         Some(ClusterView {
             genesis_time: status.genesis_time,
@@ -66,17 +67,18 @@ impl ClusterView {
         self.peers.iter().enumerate().map(state).collect()
     }
 
-    /// Returns true if the node that supplied this view considers the node at `position` to be failing. This complements the failing node's
-    /// own report, which may be a minute old, and which Charon does not send.
+    /// Returns true if the node at operator index `position` is failing, according to the node that supplied this view of the cluster.
+    ///
+    /// Check this in addition to a node's own report of its health, which may be a minute old, and which Charon does not send.
     fn has_failed(&self, position: usize) -> bool {
         use status::NodeState::{BeaconNodeFailing, NotSigning, Silent, Unable};
         matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
-    /// Returns the operators whose nodes have not yet switched to the queried node's cluster lock, or `None` if there are none.
+    /// Returns the operators whose nodes have not yet switched to the cluster lock in this view, or `None` if there are none.
     ///
-    /// Nodes take turns to switch, one per epoch. The second value is the Unix time by which all of these nodes will have reached their
-    /// next turn.
+    /// Switching needs a restart, so the nodes take turns, one per epoch. The second value is the Unix time, in seconds, at which the last
+    /// of these nodes gets its next turn.
     pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
         let positions =
             (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);
@@ -97,7 +99,8 @@ impl ClusterView {
         self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
     }
 
-    /// Queries each beacon node separately, so that the head never comes from one and the deposits from another.
+    /// Returns what each beacon node reports about the cluster's validators and their deposits, along with any errors. Each node is queried
+    /// separately, so that one node's chain head is never paired with another's deposit data.
     pub async fn observe_chain(&self, endpoints: &Endpoints, lock: &Lock) -> ChainReport {
         let send =
             |url: &url::Url| self.observe(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock);
@@ -110,7 +113,8 @@ impl ClusterView {
         report
     }
 
-    /// What one beacon node reports, and the reason if the report is incomplete.
+    /// Queries one beacon node for its head, the cluster's validators and, if needed, the pending deposit queue. The second value says why
+    /// the result is incomplete or missing, if it is.
     async fn observe(
         &self,
         endpoint: Endpoints,

@@ -1,4 +1,5 @@
-//! Queries an execution node to verify smart-contract wallet signatures (ERC-1271), and for the fee of a request to the beacon chain.
+//! Queries an execution node to verify smart-contract wallet signatures (ERC-1271), and to get the current fee for a withdrawal request
+//! (EIP-7002) or a consolidation request (EIP-7251).
 
 use eth::Address;
 use https::execution::{Rpc, RpcError};

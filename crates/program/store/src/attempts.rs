@@ -1,6 +1,9 @@
-//! Stores failures across restarts, in two files. The node writes the latest result of each component, such as a beacon node or signer, to
-//! one file. `phalanx status --dismiss` writes the slots whose failures the operator has acknowledged to the other. So neither writer
-//! overwrites the other. No duty depends on either file.
+//! Stores failures, such as a beacon node failing to build a block, so that they are still reported after a restart. There are two files:
+//!
+//! - `attempts.json`: the latest result of each component, such as a beacon node or signer. The node writes it.
+//! - `dismissed-failures.json`: the slots whose failures the operator no longer wants reported. `phalanx status --dismiss` writes it.
+//!
+//! Each file has one writer, so the node and the command never overwrite each other's changes. No duty depends on either file.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +14,19 @@ use serde::de::DeserializeOwned;
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The maximum size of each of this module's two files, enforced when reading. A node writes about 20 KiB.
+/// The size above which `attempts.json` or `dismissed-failures.json` is rejected when read. This is only a sanity limit: a node writes
+/// about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The maximum number of slots in the file that `phalanx status --dismiss` writes. Older slots can be dropped, because the node copies each
-/// dismissal into the other file, where it stores the failures.
+/// The maximum number of slots in `dismissed-failures.json`, which lists the slots whose failures the operator has acknowledged. Older
+/// slots can be dropped, because the node also records each acknowledgement in `attempts.json`.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
-/// Reads the latest stored result for each component and task, such as whether a beacon node could build a block. Skips entries that only
-/// another release can parse.
+/// Reads the stored outcome of the latest attempt by each beacon node, signer, peer or other dependency at each kind of work, such as
+/// building a block. Skips entries that only another release can parse.
 ///
 /// # Errors
 /// The file exists, but cannot be read or is not a JSON list.
@@ -30,7 +34,8 @@ pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> 
     read_list(data, names::ATTEMPTS)
 }
 
-/// Stores the latest result for each component and task, such as whether a beacon node could build a block. Replaces the earlier results.
+/// Stores the outcome of the latest attempt by each beacon node, signer, peer or other dependency at each kind of work, such as building a
+/// block. Replaces all earlier entries.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -38,12 +43,14 @@ pub fn write<T: Serialize>(data: &DataDirectory, attempts: &[T]) -> Result<(), E
     write_list(data, names::ATTEMPTS, attempts)
 }
 
-/// The slots whose failures the operator has dismissed. A damaged file dismisses nothing.
+/// Returns the slots whose failures, such as a missed block, the operator has acknowledged with `phalanx status --dismiss`. The set is
+/// empty if `dismissed-failures.json` is missing or damaged.
 pub fn dismissed(data: &DataDirectory) -> BTreeSet<Slot> {
     read_list(data, names::DISMISSED).unwrap_or_default().into_iter().collect()
 }
 
-/// Adds `slot` to the slots whose failures the operator has dismissed.
+/// Records that the operator has acknowledged the duty failures in `slot` with `phalanx status --dismiss`, so that the status stops
+/// reporting them.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -9,14 +9,14 @@ use reconfiguration::BackupNeed;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The content of [`names::RESTORED`], for an operator who opens it.
+/// The text in [`names::RESTORED`], the file that marks a node as restored from a backup. It explains the file to an operator who opens it.
 const RESTORED_TEXT: &str =
     "This node was restored from a backup. It deletes this file when it has made sure that it may sign.\n";
 
-/// Records that a backup was taken while the node had the lock `lock_hash`.
+/// Records that a backup was taken while the node's cluster lock had the hash `lock_hash`.
 ///
-/// `with_shares` lists each lock for which the backup has all key shares. During a change, the list can include both the current lock and
-/// the next one.
+/// `with_shares` lists the hash of each cluster lock for which the backup has all of this node's key shares. While a new lock is waiting to
+/// replace the current one, the list can include both.
 ///
 /// # Errors
 /// A file cannot be written.
@@ -89,7 +89,8 @@ pub fn remove_restored_marker(data: &DataDirectory) {
     let _ = directory::remove_durably(&data.path(names::SHARES_CONFIRMED));
 }
 
-/// Records the operator's confirmation that the key shares of this lock have not expired. `now` is in Unix seconds.
+/// Records the operator's confirmation that the cluster has not reshared its keys since the restored backup was taken. Without it, a
+/// restored node waits for all peers to confirm its cluster lock. `now` is in Unix seconds.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -98,8 +99,8 @@ pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
 }
 
-/// Returns when the operator confirmed that this lock's restored key shares have not expired, in Unix seconds. Returns `None` if no such
-/// confirmation can be read.
+/// Returns when the operator of a restored node confirmed that no resharing has replaced its key shares, in Unix seconds. Returns `None` if
+/// no confirmation for the cluster lock `lock_hash` can be read.
 pub fn shares_confirmed_at(data: &DataDirectory, lock_hash: Root) -> Option<u64> {
     let note = cluster_files::read("note", &data.path(names::SHARES_CONFIRMED), "", 1_024).ok()?;
     let text = String::from_utf8(note).ok()?;

@@ -1,7 +1,7 @@
-//! The two files of the brake, which halts signing after a slashing.
+//! Stores the state of the *brake*, which halts signing after a validator is slashed, until the operator acknowledges the slashing.
 //!
-//! The node writes the list of slashed validators. The operator's command writes a second list, with the slashings that the operator has
-//! acknowledged. So neither writer overwrites the other. Both files survive a change of the lock, and are part of backups.
+//! The node writes one file, which lists the slashed validators. The operator's command writes a second file, which lists those
+//! acknowledged. So neither overwrites the other's changes. Both files are kept when the cluster lock is replaced, and are part of backups.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +18,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The operator's command and the node may run as different users. So the files are world-readable.
+/// The permissions of the two files that list slashed validators and acknowledged slashings. They are world-readable, because the node and
+/// the CLI command that acknowledges a slashing may run as different users.
 const MODE: u32 = 0o644;
 
 #[derive(Serialize, Deserialize)]
@@ -39,7 +40,8 @@ pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     })
 }
 
-/// Reads one list of validators. A missing file counts as an empty list.
+/// Reads the validator indices in one of two files: the slashed validators, or those whose slashing the operator has acknowledged. A
+/// missing file counts as an empty list.
 fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     const WHAT: &str = "list of slashed validators";
     if !ledger_setup::exists(path)? {

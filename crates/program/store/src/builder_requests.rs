@@ -12,25 +12,30 @@ use parking_lot::Mutex;
 
 use crate::{DataDirectory, cluster_files, directory, names};
 
-/// The maximum size of the file. Requests to eight builders in every slot of three epochs take less than a sixth of it.
+/// The maximum size of `builder-requests.json`, which stores the signed authorisations for requesting bids from builders. Those for eight
+/// builders in every slot of three epochs take less than a sixth of this.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The signed builder requests for upcoming proposals. Clones share one state. The default value is in-memory only.
+/// The signed authorisations with which the cluster's upcoming proposers request bids from builders (Gloas). Clones share one state. The
+/// default value is in-memory only.
 #[derive(Clone, Default)]
 pub struct BuilderRequestStore(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The signed authorizations for requesting bids, keyed by slot and by the builder's authentication data (`Builder::data`).
+    /// The signed authorisations for requesting bids, keyed by slot and builder. A builder is identified by the bytes that the proposer
+    /// signs for it (`Builder::data`), normally its host name.
     requests: Mutex<BTreeMap<(Slot, Vec<u8>), SignedBuilderRequestAuth>>,
-    /// The path of the file, if there is one. The mutex is held while the file is written.
+    /// The file in which `requests` is saved across restarts, or `None` for an in-memory store. The mutex is held while the file is
+    /// written.
     file: Mutex<Option<PathBuf>>,
 }
 
 impl BuilderRequestStore {
-    /// Reads the builder authorizations that were signed before the restart. A missing or damaged file counts as empty.
+    /// Loads the proposers' signed authorisations to request bids from builders (Gloas), as saved by the node's previous run. A missing or
+    /// damaged file counts as empty.
     ///
-    /// The signatures are not verified here. The builder verifies them, and a forged authorization does no more harm than a missing one.
+    /// The signatures are not verified here. The builder verifies them, and a forged authorisation does no more harm than a missing one.
     pub fn load(data: &DataDirectory) -> BuilderRequestStore {
         let file = data.path(names::BUILDER_REQUESTS);
         let json = cluster_files::read("builder requests", &file, "", MAX_BYTES).unwrap_or_default();
@@ -41,12 +46,14 @@ impl BuilderRequestStore {
         store
     }
 
-    /// Returns the signed request for `slot` to the builder that `data` identifies.
+    /// Returns the signed authorisation to request a bid for `slot` from one builder. `data` is the builder's host name, unless that
+    /// builder requires the proposer to sign other bytes.
     pub fn get(&self, slot: Slot, data: &[u8]) -> Option<SignedBuilderRequestAuth> {
         self.0.requests.lock().get(&(slot, data.to_vec())).cloned()
     }
 
-    /// Adds requests in memory, and forgets those of slots before `now`.
+    /// Adds proposers' signed authorisations to request bids from builders, and forgets the stored ones for slots before `now`. Does not
+    /// write to disk.
     pub fn add(&self, signed: &[SignedBuilderRequestAuth], now: Slot) {
         let mut requests = self.0.requests.lock();
         requests.retain(|(slot, _), _| *slot >= now);
@@ -55,7 +62,7 @@ impl BuilderRequestStore {
         }
     }
 
-    /// Writes the requests to the file. Blocks on disk I/O, but does not hold up [`get`](Self::get).
+    /// Writes the signed authorisations to request bids from builders to disk. Blocks on disk I/O, but does not hold up [`get`](Self::get).
     pub fn save(&self) {
         let locked_path = self.0.file.lock();
         let Some(path) = locked_path.as_ref() else { return };

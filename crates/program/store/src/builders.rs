@@ -52,10 +52,11 @@ fn wrong_data_length() -> String {
     format!("a builder's signing data must be 1 to {DATA_MAX} bytes long")
 }
 
-/// Parses a builder's URL. The resulting builder has no public keys, and `trusted_gwei` is 0.
+/// Parses a builder's URL. The resulting builder has no public keys, and is not trusted for any payment that its bids merely promise
+/// (`trusted_gwei` is 0).
 ///
-/// A proposer authenticates its requests to a builder by signing the builder's `data` field. That data comes from the URL's fragment, which
-/// is either text or hex with a `0x` prefix. Without a fragment, the data is the host name.
+/// The URL's fragment becomes `Builder::data`, the bytes that a proposer signs to authenticate its requests to this builder. The fragment
+/// is either text, or hex with a `0x` prefix. Without a fragment, the host name is used.
 ///
 /// # Errors
 /// The URL has no host, or its fragment is invalid. The message does not quote the URL, which may contain a password.

@@ -119,11 +119,12 @@ impl ChainFile {
         parse(&json, network).map(Some).map_err(invalid)
     }
 
-    /// Stores the chain's constants at the node's start. Call this after the slashing ledger has accepted the network, and before anything
-    /// is signed.
+    /// Stores the chain's constants at the node's start. Call this after checking that the slashing protection database belongs to the same
+    /// network, and before anything is signed.
     ///
     /// # Errors
-    /// The file cannot be written, and the constants are neither built in nor already stored.
+    /// The file cannot be written. This is only logged as a warning if the network's constants are built into Phalanx, or if the file
+    /// already exists.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };
@@ -145,7 +146,7 @@ impl ChainFile {
     }
 }
 
-/// Returns the JSON of the chain's file.
+/// Serialises `chain` as the content of `chain.json`, the file in which the node stores the chain's genesis data and spec.
 pub fn to_json(chain: &KnownChain) -> String {
     let spec = chain.spec.to_api().into_iter().map(|(key, value)| (key, Value::from(value))).collect();
     let content = Content {

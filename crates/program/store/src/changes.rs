@@ -1,7 +1,8 @@
-//! Stores the suggested changes for the node's cluster lock, with one file per signed message.
+//! Stores the cluster changes that operators have suggested under the current cluster lock, and their approvals, with one file per signed
+//! message.
 //!
-//! The operator's commands also reach the node through this directory. A command writes a message, and the node finds the file within a
-//! second, or at its next start. A file is never changed once it is written.
+//! CLI commands use this directory to pass messages to the node. A command writes a message, and the node finds the file within a second,
+//! or at its next start. A file is never changed once it is written.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -22,7 +23,7 @@ use crate::{DataDirectory, Error, cluster_files, directory, names, replacement_p
 /// change needs the operator's partial signatures, the file also holds them until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
-/// The name suffix of the marker file which shows that this node has executed a suggestion.
+/// The name suffix of the marker file which shows that this node has applied a suggested cluster change, such as a new fee recipient.
 const DONE: &str = "done.json";
 
 /// The name suffix of the marker file for a suggested cluster change that can no longer take effect. Release 0.6.0 does not know this
@@ -37,11 +38,12 @@ pub struct StoredPool {
     directory: PathBuf,
     /// The names of the files whose content the pool has accepted or permanently rejected. These files are not read again.
     handled_files: BTreeSet<String>,
-    /// The suggestions for which this operator's decline file exists but is corrupt.
+    /// The suggested cluster changes that count as declined by this operator, although the file with the signed decline is corrupt. Intact
+    /// declines are tracked in `pool` instead.
     declined: BTreeSet<Id>,
 }
 
-/// A lock on the directory of suggestions. Until it is dropped, no other process acts on a suggestion.
+/// An exclusive file lock on the directory of suggested cluster changes. Until it is dropped, no other process acts on those changes.
 #[derive(Debug)]
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
@@ -93,7 +95,8 @@ impl StoredPool {
         Ok(new_files.iter().any(|name| self.handled_files.contains(name)))
     }
 
-    /// Adds the signed messages among these files to the pool. If a file cannot be read, loads the others and then returns the error.
+    /// Loads the operators' signed messages about suggested cluster changes, such as approvals, from these files into `self.pool`. If a
+    /// file cannot be read, loads the others and then returns the error.
     fn load_messages(&mut self, file_names: &[String], now: u64) -> Result<(), Error> {
         let mut messages = Vec::new();
         let mut read_result = Ok(());
@@ -125,10 +128,11 @@ impl StoredPool {
         read_result
     }
 
-    /// Handles a corrupt file in which this operator declined a suggested cluster change, by withdrawing any approval of that change. Does
-    /// nothing if `name` is another file, or if the content is intact.
+    /// Withdraws this operator's approval of a suggested cluster change if the file that records their decision to decline it is corrupt.
+    /// `name` is the file's name, and `content` is its signed message, if readable. Does nothing for an intact file, or for any other kind
+    /// of file.
     ///
-    /// The file name alone counts as a decline. The decline may not have reached any peer yet, so there may be no other copy of it.
+    /// The name alone is enough to count as a decline, because peers may not have an intact copy to send back.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
@@ -172,8 +176,9 @@ impl StoredPool {
         }
     }
 
-    /// Tries to add a stored message to the pool. Returns true if the pool accepted it or rejected it permanently, and false if it must be
-    /// retried later.
+    /// Tries to add a message that was read from disk to `self.pool`, the in-memory state of the suggested cluster changes. Returns true if
+    /// the file need not be read again, because the message was accepted or permanently rejected. Returns false if it must be retried
+    /// later.
     fn offer_to_pool(&mut self, message: SignedMessage, now: u64) -> bool {
         let is_dated_ahead =
             matches!(&message.body, Body::Suggestion(suggestion) if suggestion.created > now);
@@ -201,7 +206,8 @@ impl StoredPool {
         Ok(Claim(file))
     }
 
-    /// Like [`StoredPool::claim`], but returns `None` instead of waiting if another process has locked the directory.
+    /// Takes a file lock on the directory of suggested cluster changes, and then loads any new files. Unlike [`StoredPool::claim`], returns
+    /// `None` instead of waiting if another process holds the lock.
     ///
     /// # Errors
     /// The directory cannot be created or read.
@@ -215,7 +221,8 @@ impl StoredPool {
         Ok(Some(Claim(file)))
     }
 
-    /// Stores a message that the pool has accepted or signed.
+    /// Writes to disk a signed message about a suggested cluster change, such as an approval. The message must already be in `self.pool`,
+    /// whether it came from a peer or from this operator.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -231,10 +238,11 @@ impl StoredPool {
         self.write(message.id(), &format!("{kind}-{}.json", message.operator), &message.to_json())
     }
 
-    /// Stores the signed `approval` message.
+    /// Stores this operator's signed `approval` of a suggested cluster change.
     ///
-    /// Also writes this operator's partial `signatures` to a local consent file. They are kept private until enough operators have
-    /// approved. A change that needs a ceremony has no partial signatures.
+    /// `signatures` are the operator's partial signatures on the validator messages that the change needs, such as exits or builder
+    /// registrations. They stay private in a separate local file until enough operators have approved. A change that needs a key ceremony
+    /// has no such signatures.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -248,8 +256,8 @@ impl StoredPool {
         self.store(approval)
     }
 
-    /// Reads the partial signatures that the operator made when approving the suggested cluster change `id`. They stay in the file that
-    /// records the approval until enough operators have approved.
+    /// Reads the partial signatures, such as on exits or builder registrations, that the operator made when approving the suggested cluster
+    /// change `id`. They are held back in a local file until enough operators have approved.
     ///
     /// # Errors
     /// That file is missing or damaged.
@@ -274,7 +282,7 @@ impl StoredPool {
         }
     }
 
-    /// Records that this node has executed a suggestion.
+    /// Records, in memory and on disk, that this node has applied the suggested cluster change `id`.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -283,7 +291,7 @@ impl StoredPool {
         self.write(id, DONE, b"{}")
     }
 
-    /// Closes a suggestion that can no longer take effect.
+    /// Records that the suggested cluster change `id` can no longer take effect, for example because a later change has superseded it.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -292,7 +300,8 @@ impl StoredPool {
         self.write(id, OVERTAKEN, b"{}")
     }
 
-    /// Deletes the files of suggestions that are not in the pool and will not return to it. The caller must hold the [`Claim`].
+    /// Deletes the files of suggested cluster changes that are no longer needed, such as expired ones. The caller must hold the [`Claim`],
+    /// the file lock on their directory.
     pub fn sweep(&mut self, now: u64) {
         let just_expired = self.pool.sweep(now);
         for name in self.files().unwrap_or_default() {
@@ -313,7 +322,8 @@ impl StoredPool {
         }
     }
 
-    /// Whether the suggested cluster change `id` was read from disk and permanently rejected by `self.pool`. Its file is not read again.
+    /// Whether the file of the cluster change `id`, which an operator suggested, has been read but the change was permanently rejected.
+    /// Such a change is missing from `self.pool`, the in-memory set of suggested changes, and its file is not read again.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.
@@ -323,7 +333,7 @@ impl StoredPool {
         was_handled && self.pool.entry(id).is_none()
     }
 
-    /// Lists the directory, and returns the names of the files that belong to suggestions.
+    /// Returns the names of the files in `self.directory` that hold signed messages about suggested cluster changes.
     fn files(&self) -> Result<Vec<String>, Error> {
         let entries = match fs::read_dir(&self.directory) {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -382,16 +392,18 @@ pub fn is_consent(name: &str) -> bool {
     !name.is_ascii() || name.to_ascii_lowercase().contains(CONSENT)
 }
 
-/// Whether the operator has approved a suggestion that needs a ceremony. The approval must have been given on this machine, and the
-/// suggestion must not have expired.
+/// Whether the operator has approved, on this machine, an unexpired suggested cluster change that needs a key ceremony, such as a
+/// resharing.
 ///
-/// A signed approval does not count, because a compromised node could forge it. Only a *consent file* counts: a file named after the hash
-/// of the approved suggestion. The node's sandbox prevents the node from writing consent files.
+/// Only a *consent file* counts, which the operator's command writes and names after the hash of the change. The node's sandbox prevents
+/// the node from writing such files. The approval message that is sent to peers does not count, because a compromised node could sign one
+/// itself.
 pub fn has_approved_ceremony(data: &DataDirectory, now: u64) -> bool {
     list_paths(&data.path(names::CHANGES)).iter().any(|directory| has_approved_ceremony_in(directory, now))
 }
 
-/// Like [`has_approved_ceremony`], but searches only `directory`. That directory holds the suggestions for one cluster lock.
+/// Whether `directory` records the operator's approval of an unexpired suggested cluster change that needs a key ceremony.
+/// [`has_approved_ceremony`] calls this for the directory of each cluster lock.
 fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     let mut approved = BTreeSet::new();
     let mut suggestions = Vec::new();
@@ -407,7 +419,8 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
     suggestions.iter().any(|(id, path)| approved.contains(id) && is_unexpired_ceremony(*id, path, now))
 }
 
-/// Whether the file holds the suggestion `approved_id`, and that suggestion is unexpired and needs a ceremony.
+/// Whether the file holds the suggested cluster change `approved_id`, and that change has not expired and needs a key ceremony, such as a
+/// resharing.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
     let Ok(json) = cluster_files::read("statement", path, "", MESSAGE_BYTES) else { return false };
     let Ok(message) = serde_json::from_slice::<SignedMessage>(&json) else { return false };

@@ -1,4 +1,5 @@
-//! The node's monotonic clock. It counts time from genesis, and is anchored to wall time.
+//! The node's clock, which counts time from genesis. It is set from the system time at startup and then advances with the monotonic clock,
+//! so a jump in the system time does not disturb slot timing. Drift is corrected in small steps.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -27,7 +28,8 @@ pub fn next_tick(period: Duration) -> tokio::time::Sleep {
 #[derive(Clone, Debug)]
 pub struct Clock {
     origin: Instant,
-    /// Time since genesis at `origin`, in nanoseconds.
+    /// The time since genesis, in nanoseconds, at the instant when this clock was created (`self.origin`). Corrections to the clock adjust
+    /// this value.
     offset_ns: Arc<AtomicI64>,
     genesis_ns: i128,
 }
@@ -65,9 +67,10 @@ impl Clock {
         tokio::time::sleep_until(self.instant(Time(time_ns)).into())
     }
 
-    /// Moves the clock a little towards wall time. Returns how far the clock was behind wall time, in nanoseconds.
+    /// Moves the clock towards the system time by at most `MAX_CORRECTION_NS`. Returns the drift before the correction, in nanoseconds:
+    /// positive if this clock was behind, and negative if it was ahead.
     ///
-    /// A drift of `drift_limit_ns` or more is not corrected, because it is unclear which clock is wrong.
+    /// A drift of `drift_limit_ns` or more in either direction is not corrected, because it is unclear which clock is wrong.
     pub fn correct(&self, drift_limit_ns: i64) -> i64 {
         let drift = self.behind_ns();
         if drift.abs() < drift_limit_ns {

@@ -47,7 +47,7 @@ pub struct Membership {
     /// The cluster lock. It has been verified, unless the operator turned the checks off. The builder registrations in the lock are an
     /// exception: `registrations` verifies them later.
     pub lock: Arc<Lock>,
-    /// This node's key.
+    /// The secp256k1 private key that identifies this node to its peers. It is not a validator key.
     pub key: NodeKey,
     /// This node's position among the operators.
     pub me: PeerIndex,
@@ -55,8 +55,8 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// A marker file, not yet written, that records that the cluster lock is valid. It must not be written until the lock's builder
-    /// registrations have been verified too, which is a separate step.
+    /// The marker file to write once the cluster lock is fully verified, so that later starts can skip the verification. It must not be
+    /// written until `registrations` has verified the lock's builder registrations, which `load` does not check.
     ///
     /// `None` if the marker already exists, or if verification is skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
@@ -185,7 +185,8 @@ fn own_share(lock: &Lock, key: &NodeKey, config: &MembershipConfig) -> Result<bl
     })
 }
 
-/// Returns what the engine needs to know of each validator of the lock.
+/// Returns the duty engine's configuration for each validator, which is its fee recipient in the cluster lock. A validator without one gets
+/// the zero address.
 pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     let configured = lock.validators.iter().map(|validator| {
         let fee_recipient = validator.fee_recipient.unwrap_or(Address::ZERO);

@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 use crate::row::{Row, Shape};
 use crate::{DataDirectory, Error, cluster_files, fees, names, prohibitions, replacement_proofs};
 
-/// The maximum size of a file that is checked for damage.
+/// The maximum number of bytes to read from a file in the data directory when checking it for damage. A larger file is reported as damaged.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Returns a message for each damaged or unreadable file that does not prevent the node from starting.

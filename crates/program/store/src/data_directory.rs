@@ -42,8 +42,8 @@ impl DataDirectory {
 
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
-    /// The lock and the ledger are at their configured paths. For every other file, the result is a path next to the lock or next to the
-    /// ledger. A command-line flag can override some of these other paths, but this function ignores such flags.
+    /// The cluster lock and the slashing protection database are at their configured paths. Every other file is next to one of those two,
+    /// as the `place` in its table row says. Command-line flags that move these other files are ignored here.
     ///
     /// # Panics
     /// `name` is not in the table.

@@ -18,7 +18,8 @@ use crate::{Error, names};
 use publish::{Leftover, draft_name, publish, split};
 pub use publish::{require_free, require_free_for_node};
 
-/// The content of [`names::KEYS_SPLIT`], for an operator who opens it.
+/// The text in [`names::KEYS_SPLIT`], the file which marks that the key shares were split from existing validator keys. It explains the
+/// file to an operator who opens it.
 const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still attests with them.\n";
 
 /// Options for writing a new cluster.
@@ -56,7 +57,8 @@ pub struct NodeFiles<'a> {
     pub key: &'a NodeKey,
     /// The node's shares, in the lock's order.
     pub shares: &'a NodeShares,
-    /// The declared signing history of the validators. Without a history, the node does not start until the operator imports one.
+    /// The validators' EIP-3076 signing history, which the node imports at its first start. If `None`, the node does not start until the
+    /// operator imports one.
     pub history: Option<&'a Interchange>,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
@@ -236,7 +238,8 @@ pub fn empty_history() -> Interchange {
     Interchange::new(eth::Root::ZERO, Vec::new())
 }
 
-/// Whether this is [`empty_history`].
+/// Whether `history` is the placeholder from [`empty_history`], which declares that no validator has ever signed. It has no records, and a
+/// zero genesis validators root.
 pub fn is_empty_history(history: &Interchange) -> bool {
     history.metadata.genesis_validators_root.is_zero() && history.data.is_empty()
 }

@@ -20,7 +20,7 @@ pub enum Error {
         /// Advice shown if the file does not exist. For other I/O errors, the advice depends on the error kind.
         help: &'static str,
     },
-    /// A file cannot be fetched.
+    /// A cluster file, such as a cluster definition, cannot be downloaded from the given URL.
     Fetch {
         /// The address, without secrets.
         url: String,
@@ -50,16 +50,18 @@ pub enum Error {
     },
     /// The private key belongs to no operator of the cluster lock.
     ForeignKey {
-        /// The key file.
+        /// The path of the node's private key file, whose key matches no operator in the cluster lock.
         key: PathBuf,
         /// The path of the cluster lock.
         lock: PathBuf,
         /// Why the node's key matches no operator in the cluster lock.
         why: String,
     },
-    /// The lock's threshold is below the quorum.
+    /// The cluster lock's signing threshold is below two thirds of the operators, rounded up. A malicious operator could then make the
+    /// cluster sign two conflicting messages.
     UnsafeThreshold {
-        /// The lock's threshold.
+        /// The signing threshold in the cluster lock. It is unsafe because it is lower than `quorum`, the number of operators needed for
+        /// consensus.
         threshold: usize,
         /// The lowest safe threshold.
         quorum: usize,
@@ -68,7 +70,7 @@ pub enum Error {
     },
     /// A flag has an invalid value.
     Setting {
-        /// The flag.
+        /// The name of the command-line flag with the invalid value, such as `--lock-file`.
         flag: &'static str,
         /// What is wrong.
         why: Explanation,
@@ -87,7 +89,7 @@ pub enum Error {
     },
     /// The signing history of a validator is unknown.
     NoHistory {
-        /// The path of the ledger.
+        /// The path of the slashing protection database.
         path: PathBuf,
         /// The validator whose history is unknown.
         key: cluster::GroupKey,
@@ -106,14 +108,14 @@ pub enum Error {
     },
     /// A signing history file (EIP-3076) was imported into the slashing protection database, but cannot be renamed to mark it as imported.
     Marking {
-        /// The path of the file with the signing history.
+        /// The path of the EIP-3076 signing history file that was imported, but could not be renamed afterwards.
         path: PathBuf,
         /// The system's error.
         cause: io::Error,
     },
     /// The path is a broken symbolic link or an invalid name, so no directory can be created there.
     NoPlace {
-        /// The directory.
+        /// The path at which the output directory was to be created.
         path: PathBuf,
     },
     /// The operator interrupted the command while it was writing a directory.
@@ -131,9 +133,9 @@ pub enum Error {
     /// An operation on the slashing ledger has failed. Either the storage has failed, or the ledger has rejected the input. For example, it
     /// rejects a signing history from another network.
     LedgerRules {
-        /// The ledger's path.
+        /// The path of the slashing protection database on which the operation failed.
         path: PathBuf,
-        /// What is wrong.
+        /// The slashing protection database's error: a storage failure, or why it rejected the input.
         cause: slashing::Error,
     },
     /// The slashing ledger cannot be read through the running node that uses it.
@@ -148,9 +150,10 @@ pub enum Error {
     LedgerControl {
         /// The path of the ledger.
         ledger: PathBuf,
-        /// The hash of the cluster lock to which the ledger should belong.
+        /// The hash of the cluster lock whose key shares the key ceremony is replacing. The slashing protection database must belong to
+        /// this lock.
         lock: eth::Root,
-        /// The cause, and what to do.
+        /// Why the key ceremony cannot use the slashing protection database, and what the operator should do.
         reason: Explanation,
     },
 }

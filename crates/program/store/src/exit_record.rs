@@ -1,4 +1,7 @@
-//! The file that records who has received signatures of exits. The file only informs the operator. No decision to sign depends on it.
+//! The file that records who may hold signatures of the validators' voluntary exits: an operator who was given signed exits, the cluster's
+//! other nodes, or whoever has the output of `phalanx exit sign`.
+//!
+//! The file only informs the operator. No decision to sign depends on it.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};

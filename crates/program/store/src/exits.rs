@@ -15,11 +15,11 @@ use crate::{DataDirectory, Error, directory, names};
 /// The maximum size of an exit's file. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
 
-/// The file extension of a *note*. A note is an empty file that marks an exit as cancelled ("dropped") by the operator.
+/// The extension of the empty marker files which record that the operator has cancelled a voluntary exit with `exit drop`.
 const DROPPED: &str = "dropped";
 
-/// A dropped exit is recorded as an empty file `VALIDATOR-EPOCH.dropped`. If `EPOCH` is this word, the file covers all exits of the
-/// validator.
+/// When the operator cancels a voluntary exit, an empty file `VALIDATOR-EPOCH.dropped` records that. This word in place of `EPOCH` cancels
+/// all exits of the validator.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -166,8 +166,8 @@ impl ExitStore {
 
     /// Whether the node must not send this exit, because the operator has cancelled it with `exit drop`.
     ///
-    /// As a side effect, writes a marker file for that one exit if there is none. The cancellation may cover all of the validator's exits,
-    /// but release 0.3.0 only reads per-exit markers. This keeps the exit cancelled after a downgrade.
+    /// If so, also writes a cancellation file for this specific exit, unless one exists. That keeps the exit cancelled after a downgrade to
+    /// Phalanx 0.3.0, which ignores a file that cancels all of a validator's exits.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {
@@ -176,9 +176,8 @@ impl ExitStore {
         is_dropped
     }
 
-    /// Records that this exit is cancelled. Uses the format of release 0.3.0, in case the operator downgrades.
-    ///
-    /// This release can cancel all exits of a validator with one file. Release 0.3.0 needs one file per exit.
+    /// Writes a cancellation file for this specific voluntary exit, unless one exists. That keeps the exit cancelled after a downgrade to
+    /// Phalanx 0.3.0, which ignores a file that cancels all of a validator's exits.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
             // Ignore an error: only older releases need this note, and the next call retries.
@@ -186,7 +185,8 @@ impl ExitStore {
         }
     }
 
-    /// Deletes the files that mark this exit as cancelled. Call this when the operator signs or approves the exit again.
+    /// Undoes the operator's cancellation (`exit drop`) of this voluntary exit, by deleting the files that record it. Call this when the
+    /// operator signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
         for note in exits::notes_against(*key, epoch) {
             // A leftover note keeps only this node from publishing the exit.
@@ -205,8 +205,8 @@ impl ExitStore {
         self.write(key, exit)
     }
 
-    /// Moves the notes about dropped exits to `successor`, the exit store for the new key shares. A note concerns the validator and not its
-    /// key share. So the note stays valid when the key shares change.
+    /// Moves the files that record the operator's cancellations of exits to `successor`, the exit store for the new key shares. A
+    /// cancellation applies to the validator, so it stays valid after a resharing.
     pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
         for note in self.notes() {
             let path = successor.notes_directory().join(note.file_name());
@@ -215,14 +215,14 @@ impl ExitStore {
         directory::sync_directory(&successor.notes_directory())
     }
 
-    /// Lists the marker files that record dropped exits.
+    /// Lists the empty `.dropped` files, which record the voluntary exits that the operator has cancelled.
     fn notes(&self) -> impl Iterator<Item = fs::DirEntry> {
         let entries = fs::read_dir(self.notes_directory()).into_iter().flatten().flatten();
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory for *notes*, the empty files that mark an exit as cancelled by the operator. This is always the directory of
-    /// partial exits (`names::EXITS`), even if `self` is the store for complete exits.
+    /// Returns the directory of the empty files (*notes*) that mark exits as cancelled by the operator. This is always the directory of
+    /// partially signed exits, even if `self` stores fully signed ones.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }

@@ -100,13 +100,12 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. The entries of other validators stay unchanged.
+/// Adds builder registrations, which the caller has verified, to the file. The entries of other validators stay unchanged.
 ///
-/// For each affected validator, stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead are deleted first. The new
-/// `registrations`, which the caller has verified, may have any date.
+/// Each affected validator keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future.
 ///
-/// Of the remaining and new registrations, the validator keeps at most two: the newest one dated up to now, and the newest one dated in the
-/// future.
+/// A registration that was already in the file is discarded first if it is dated more than [`CLOCK_TOLERANCE_S`] ahead. That limit does not
+/// apply to the new `registrations`.
 ///
 /// # Errors
 ///
@@ -152,8 +151,8 @@ pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     lock.validators.iter().map(of_validator).collect()
 }
 
-/// Returns the default gas limit that was put into the lock's registrations. Returns `None` if the operators chose a gas limit in the
-/// cluster's definition.
+/// Returns the gas limit in the cluster lock's builder registrations, if it was filled in as a default because the cluster definition
+/// specifies none. Returns `None` if the operators specified a gas limit, or if the lock has no registrations.
 pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     let registration = lock.validators.first()?.builder_registration?;
     // A definition without a gas limit has zero in this field.
@@ -164,8 +163,10 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     Some(registration.message.gas_limit)
 }
 
-/// Returns true if the network's gas limit schedule should override the `registered` limit. A limit that equals Phalanx's default or the
-/// lock's default is assumed not to be the operators' choice.
+/// Returns true if the network's gas limit schedule should override `registered`, the limit in a validator's builder registration.
+///
+/// The schedule overrides only default values, which the operators are assumed not to have chosen. These are Phalanx's default, and
+/// `lock_default`, the limit that was put into the cluster lock if the operators specified none.
 pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bool {
     registered == DEFAULT_GAS_LIMIT || Some(registered) == lock_default
 }
@@ -179,7 +180,7 @@ pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bo
 pub struct LastPaid {
     /// For each validator, the latest fee recipient and any recently replaced recipients.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// When the node wrote the fee recipients in `validators` to disk.
+    /// The modification time of the file from which these fee recipients were read, or `None` if it is unavailable.
     pub noted: Option<SystemTime>,
 }
 
@@ -211,12 +212,14 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }
 
-/// The registrations that override those in the cluster lock. Also reports registrations that are invalid or dated in the future.
+/// The result of checking signed builder registrations that change fee recipients or gas limits: those that override the cluster lock's
+/// registrations, those dated in the future, and errors for the invalid ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
     /// The newest valid registration of each validator. A validator is omitted if its newest registration is the one in the cluster lock.
     pub changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
-    /// The registrations that are dated in the future. Their signatures are not verified.
+    /// The builder registrations that are not in effect yet, because their timestamp is in the future. They are set aside before signatures
+    /// are checked, so they may be invalid.
     pub early: Vec<SignedValidatorRegistration>,
     /// A message for each registration that is invalid.
     pub problems: Vec<String>,

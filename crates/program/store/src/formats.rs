@@ -13,7 +13,8 @@ const SEARCHED_BYTES: usize = 1 << 20;
 /// the document counts as one level.
 const MAX_DEPTH: usize = 4;
 
-/// A kind of file that users supply, with the keywords that identify it.
+/// A kind of file that users supply, such as a cluster lock. It is recognised by searching the file's content for characteristic strings,
+/// such as JSON field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Format {
     name: &'static str,
@@ -51,7 +52,7 @@ impl Format {
     /// A signed voluntary exit in the Beacon API's format.
     pub const COMPLETE_EXIT: Format =
         Format::new("a fully signed exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
-    /// The transactions that `phalanx validators` prints, to be sent with a wallet.
+    /// The JSON output of a `phalanx validators` subcommand, which lists wallet transactions such as top-ups or withdrawals.
     pub const TRANSACTIONS: Format =
         Format::new("a `phalanx validators … --json` file", &[&["\"transactions\""]]);
     /// The deposit file of the staking launchpad.
@@ -167,11 +168,14 @@ impl Format {
         }
     }
 
-    /// Appends the text of each JSON object in `json` to `found`, without checking that it is valid for this format. Lists, quoted strings
-    /// and wrapper objects such as `{"data": …}` are unpacked, and the objects inside them are appended.
+    /// Appends the text of each JSON object in `json` to `found`, without validating the object's fields. The objects may be nested in
+    /// lists, in JSON strings, or in wrappers such as `{"data": …}`.
     ///
-    /// Returns `None` if unpacking takes more than `levels_left` levels. Also returns `None` if it reaches a number, a boolean, `null`, or
-    /// a string that contains damaged JSON or no object.
+    /// Returns `None` in these cases:
+    ///
+    /// - The nesting is deeper than `levels_left`.
+    /// - A number, a boolean or `null` appears in place of an object.
+    /// - A string contains damaged JSON, or no object.
     fn collect_from_value(self, json: &str, levels_left: usize, found: &mut Vec<String>) -> Option<()> {
         if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
             return items.iter().try_for_each(|item| {
@@ -224,7 +228,8 @@ impl Format {
     }
 }
 
-/// If the file looks like a JSON list, explains why no documents were found in it. Returns `None` for any other file.
+/// Returns an error message for a file that looks like a JSON list, but from which no entries could be read. Returns `None` if the file
+/// does not look like a list.
 fn list_error(file: &[u8]) -> Option<String> {
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");
     match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
@@ -234,8 +239,8 @@ fn list_error(file: &[u8]) -> Option<String> {
     }
 }
 
-/// Returns the offset at which the first JSON object or list begins in `text`. A double quote directly before the opening bracket counts as
-/// the beginning.
+/// Returns the offset at which the first JSON object or list begins in `text`. A document may be encoded as a JSON string, so if a double
+/// quote precedes the opening bracket, returns the offset of that quote.
 fn find_json_start(text: &str) -> Option<usize> {
     // An object, a list of objects, a list of strings, a quoted object, and a quoted list.
     const STARTS: [&str; 5] = ["{", "[{", "[\"", "\"{", "\"["];

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The maximum size of the file of learned addresses.
+/// The maximum size of the file in which a node stores the network addresses that it has learned from its peer connections.
 const MAX_BYTES: usize = 1 << 20;
 
-/// The addresses that a node has learned, as they are stored.
+/// The network addresses of a node and its peers, as learned from their connections and stored on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LearnedAddresses {

@@ -25,29 +25,35 @@ use crate::clock::EpochClock;
 use crate::ledger_setup::exists;
 use crate::{DataDirectory, Error};
 
-/// A client for reading and setting the expiry of the old key shares in a node's ledger, whether the node is running or stopped.
+/// A client for reading and setting the expiry of a node's key shares: the last epoch in which they may sign. The expiry is stored in the
+/// node's slashing protection database (the ledger), and a key ceremony sets it when it replaces the shares. The node may be running or
+/// stopped.
 #[derive(Clone, Debug)]
 pub struct LedgerControl {
     /// The node's directory, with the slashing ledger.
     pub data: DataDirectory,
-    /// Hash of the old cluster lock. The ledger of another cluster is refused.
+    /// The hash of the cluster lock that the key ceremony will replace. A slashing protection database that was last used with another lock
+    /// is refused.
     pub lock_hash: Root,
     /// The chain's epoch clock. It is needed only if the node is stopped, because a running node uses its own clock.
     pub clock: Option<EpochClock>,
     /// Whether the operator confirms that the node is not running on any machine.
     ///
-    /// Without this confirmation, only a running node may record the epoch after which its key shares stop signing. Writing to the database
-    /// file directly is unsafe: the file could be a copy, and the real node would keep signing.
+    /// If true, the key shares' last signing epoch may be written directly to the slashing protection database file. If false, only a
+    /// running node may record that epoch, because the file could be a copy and the real node would keep signing.
     pub is_node_stopped: bool,
 }
 
 impl LedgerControl {
-    /// Returns the later of two epochs: the current epoch, and the highest epoch for which the ledger has permitted a signature. A ceremony
-    /// needs this epoch before replacing the key shares.
+    /// Returns the current epoch or the highest epoch in which the slashing protection database has allowed a signature, whichever is
+    /// later. A key ceremony needs this to choose when the old key shares expire.
+    ///
+    /// The running node is asked. If there is none, the database file is read instead, provided that `is_node_stopped` and `clock` are both
+    /// set.
     ///
     /// # Errors
-    /// - An earlier ceremony has already set the shares' expiry.
-    /// - No node responds. (With `is_node_stopped` and a `clock`, the ledger file is read instead.)
+    /// - An earlier key ceremony has already set the shares to expire.
+    /// - No node responds, and the file cannot be used instead.
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -85,12 +91,12 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that the key shares are not already set to expire. An earlier ceremony may have recorded their last signing epoch in the
-    /// slashing protection database. Their cluster lock is then outdated, and a new change must not start from it. A missing database
-    /// passes the check.
+    /// Checks that no earlier key ceremony has set a last signing epoch for the node's key shares in the slashing protection database. If
+    /// one has, the shares and their cluster lock are outdated, and another ceremony must not start from them. A missing database passes
+    /// the check.
     ///
     /// # Errors
-    /// The database cannot be reached, or has a last epoch.
+    /// The database cannot be reached, or such an epoch is set.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());

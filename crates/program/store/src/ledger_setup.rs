@@ -145,12 +145,14 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 /// The result of importing a signing history into the ledger.
 #[derive(Debug)]
 pub struct ImportOutcome {
-    /// The ledger's report on the import.
+    /// Which validators of the EIP-3076 history the slashing protection database recognised, and which imported records conflict with
+    /// others.
     pub imported: Imported,
-    /// The cluster's validators that still need a signing history: they are neither in the ledger nor in any history supplied so far.
+    /// The cluster's validators that still need a signing history: they are neither in the slashing protection database nor in any history
+    /// supplied so far.
     ///
-    /// While this list is not empty, no validator is added to the ledger. The histories supplied for validators that the ledger lacks wait
-    /// in a file, and are then imported together.
+    /// New validators are added to the database all at once, when this list is empty. Until then, the histories supplied for them are
+    /// collected in a file.
     pub missing: Vec<GroupKey>,
 }
 
@@ -199,9 +201,9 @@ pub fn import(
     Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Adds the signing history `to_declare` to the staging file that the ledger imports later.
+/// Merges `to_declare` and `earlier_histories` into the EIP-3076 file that is waiting to be imported into the slashing protection database.
 ///
-/// `new_validators` are the validators that are not in the ledger yet. Returns those of them that the staging file still does not cover.
+/// `new_validators` are the validators that are not in the database yet. Returns those of them that still have no history in the file.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,
@@ -227,9 +229,10 @@ fn write_declaration(
     Ok(still_without_history)
 }
 
-/// Reads the history files that await import. Skips any file that cannot be renamed. An import renames its file, so that the file is never
-/// imported again. A file that kept its name could later be used to rebuild a lost ledger. That ledger would lack everything signed since
-/// the first import.
+/// Reads the EIP-3076 files that are waiting to be imported into the slashing protection database.
+///
+/// Skips any file that cannot be renamed, because the rename is what marks a file as imported. If the database were later lost, the node
+/// would rebuild it from the unmarked file, without the signatures made since.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -255,7 +258,8 @@ fn import_for_all_validators(
     Ok(report)
 }
 
-/// Imports `history` only for the validators that the ledger at `path` already has. Returns `report`, extended by the new conflicts.
+/// Imports `history` only for the validators that are already in the slashing protection database at `path`. Returns `report`, extended by
+/// any imported records that are slashable together with another record.
 fn import_for_known_validators(
     path: &Path,
     history: &Interchange,
@@ -271,10 +275,11 @@ fn import_for_known_validators(
     Ok(report)
 }
 
-/// Merges all signing history files that await import. Returns the path of one of those files, and the merged history.
+/// Merges the EIP-3076 files that are waiting to be imported. Returns the path of the first file and the merged history, or `None` if there
+/// is no file. An import must rename its file to mark it as done, so files that cannot be renamed are skipped.
 ///
-/// An empty history has a special meaning: it declares that every validator missing from the slashing protection database has never signed.
-/// If one of the files is an empty history, nothing is merged and only that file is returned.
+/// An empty history, with no network and no validators, is special: it declares that the validators missing from the slashing DB have never
+/// signed. If one of the files is empty in this way, only that file is returned.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -308,11 +313,14 @@ pub fn declare(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, E
     declaration::write(data, history)
 }
 
-/// Returns the validators of `owner` that are missing from the ledger. If no ledger exists, returns all of them. Returns an empty list if
-/// the ledger belongs to another cluster or network.
+/// Returns the cluster's validators (`owner.validators`) that are missing from the slashing protection database at `path`. If no database
+/// exists, returns all of them.
+///
+/// Returns an empty list if the database belongs to another cluster or network. That mismatch is reported later with a clearer error, when
+/// the database is opened for `owner`.
 ///
 /// # Errors
-/// The ledger is damaged or in use by another process, or the disk fails.
+/// The database is damaged or in use by another process, or the disk fails.
 pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
     if !exists(path)? {
         return Ok(owner.validators.clone());
@@ -404,17 +412,18 @@ fn open_and_import_declared(
     Ok((ledger, all))
 }
 
-/// Creates an empty ledger with the owner's validators registered.
+/// Creates a slashing protection database for the cluster and network that `owner` identifies. The cluster's validators are registered in
+/// it, with no signing history yet.
 fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::create(path, owner)?))?;
     with_ledger_path(path, ledger.register(owner.validators.iter().copied()))?;
     Ok(ledger)
 }
 
-/// Returns the first validator that has no signing history in the `declared` files.
+/// Returns the first validator that has no signing history in `declared`, the EIP-3076 files that are waiting to be imported.
 ///
-/// A file counts only if it can be renamed to mark it as imported. An unmarked file would be imported again if the ledger were lost. The
-/// rebuilt ledger would then lack every signature made since the first import.
+/// Ignores files that cannot be renamed to mark them as imported. Such a file would stay pending. If the slashing DB were ever lost, the
+/// node would import the file again and trust a history that is out of date.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {

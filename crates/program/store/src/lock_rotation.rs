@@ -56,7 +56,8 @@ pub struct NodePaths {
     pub keystores: PathBuf,
 }
 
-/// The next cluster lock, as produced by a ceremony.
+/// The cluster lock that a key ceremony has produced to replace the node's current one, with the last epoch in which the old key shares may
+/// sign.
 #[derive(Clone, Debug)]
 pub struct NextLock {
     /// The lock, with the signatures of all its operators.
@@ -82,13 +83,14 @@ impl NodePaths {
         NodePaths { data: data.clone(), keystores }
     }
 
-    /// Checks that the node will be able to replace its lock, ledger and keystores when it switches to the next lock. Call this before a
-    /// ceremony makes the old key shares expire.
+    /// Checks that the node will be able to replace its cluster lock, slashing protection database and keystores after a cluster change.
+    /// Call this before a key ceremony makes the old key shares expire.
     ///
-    /// The check writes files. It replaces the lock with an identical copy, and creates a trial file among the keystores.
+    /// The check writes files. It replaces the cluster lock with an identical copy, and creates a trial file among the keystores.
     ///
     /// # Errors
-    /// One of these files cannot be replaced, or the keystores are laid out for another program.
+    /// One of these files cannot be replaced, or the keystore directory does not have Phalanx's layout: top-level `keystore-*` files that
+    /// state their public keys.
     pub fn require_replaceable(&self) -> Result<(), Error> {
         let refuse = |flag, path: &Path, cause: String| Error::Setting {
             flag,
@@ -142,17 +144,19 @@ impl NodePaths {
 }
 
 impl LockRotation {
-    /// Returns a handle for the next lock's directory inside this data directory. Nothing is read or created.
+    /// Returns a handle to the directory in `data` where a new cluster lock is staged until it replaces the current one. Nothing is read or
+    /// created.
     pub fn of(data: &DataDirectory) -> LockRotation {
         LockRotation { directory: data.path(names::NEXT) }
     }
 
-    /// Returns the path of the next lock's directory.
+    /// Returns the directory where a new cluster lock is staged until it replaces the current one.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Returns the path of the ceremony's journal.
+    /// Returns the path of the SQLite journal for the key ceremony that creates the new cluster lock. The journal records the ceremony's
+    /// inputs.
     pub fn journal(&self) -> PathBuf {
         self.directory.join(names::CHANGE_JOURNAL)
     }
@@ -168,20 +172,22 @@ impl LockRotation {
         self.directory.join(names::FINISHED_LOCK)
     }
 
-    /// Returns the store of the pending exits that this node has signed again with its new key shares.
+    /// Returns the store for partial signatures of voluntary exits made with the new key shares. Signatures from old and new shares cannot
+    /// be combined, so the node signs its pending exits again when a cluster change replaces the shares.
     pub fn exits(&self) -> ExitStore {
         ExitStore::partial(&DataDirectory::at(&self.directory))
     }
 
-    /// Returns the ID of the suggested cluster change whose key ceremony has started, if any.
+    /// Returns the ID of the cluster change that this node is applying, or `None` if there is none. The ID is recorded when the change's
+    /// key ceremony, such as a resharing, starts.
     pub fn suggestion(&self) -> Option<Id> {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
     }
 
-    /// Checks that no change is under way.
+    /// Checks that this node is not in the middle of a cluster change that replaces its cluster lock.
     ///
     /// # Errors
-    /// A ceremony has begun, and the node has not switched to its lock yet.
+    /// A key ceremony has begun, and the node has not yet switched to the resulting cluster lock.
     pub fn require_no_change_under_way(&self) -> Result<(), Error> {
         let Some(id) = self.suggestion() else { return Ok(()) };
         let why = Explanation::new(format!("this node is applying suggestion {id}"))
@@ -199,8 +205,9 @@ impl LockRotation {
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
-    /// Marks the next lock as coming from a backup or a share bundle. The node's previous machine may already have signed with the new
-    /// shares, so the first start with that lock takes the same precautions as a restored node.
+    /// Records that the pending cluster lock and its key shares come from a backup, or from an encrypted copy that a peer kept. The node's
+    /// previous machine may already have signed with these shares. So the first start with that lock waits for the same safety checks as
+    /// after a restore, including the doppelganger check.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -208,11 +215,14 @@ impl LockRotation {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Atomically stores `next` as the node's next lock, marked as recovered. Its key shares come from a share bundle, an encrypted copy
-    /// that a peer kept. `addresses` will replace the file [`names::PEER_ADDRESSES`] when the node switches to that lock.
+    /// Atomically stages the cluster lock and key shares in `next` to replace the current lock, `present`. `addresses` will replace the
+    /// file [`names::PEER_ADDRESSES`] when the node switches to the new lock.
+    ///
+    /// The shares are recovered from an encrypted copy that a peer kept. They are marked as recovered, because the machine that made the
+    /// copy may have signed with them, and this node's slashing DB would not show that.
     ///
     /// # Errors
-    /// A change is in progress, or the files cannot be written.
+    /// A cluster change is in progress, or the files cannot be written.
     pub fn recover(
         &self,
         present: &Lock,
@@ -235,12 +245,14 @@ impl LockRotation {
         sync_parent(&self.directory)
     }
 
-    /// Whether the next lock comes from a backup or a share bundle (see [`LockRotation::mark_recovered`]).
+    /// Whether the pending cluster lock and its key shares come from a backup or a peer's encrypted copy, instead of a key ceremony on this
+    /// machine (see [`LockRotation::mark_recovered`]).
     pub(crate) fn is_recovered(&self) -> bool {
         self.directory.join(RECOVERED).exists()
     }
 
-    /// Deletes the next lock's directory. Call this after the switch to that lock, or after a ceremony that produced no lock.
+    /// Deletes the directory in which a new cluster lock is staged. Call this once the node has switched to that lock, or if the key
+    /// ceremony has failed to produce one.
     ///
     /// # Errors
     /// The directory cannot be deleted.
@@ -279,11 +291,11 @@ impl LockRotation {
         Ok(destination)
     }
 
-    /// Moves an archived cluster lock back into place as the successor of `present`, the current lock. Returns whether a lock was moved.
+    /// Takes a new cluster lock that adds validators out of the archive, so that the node will switch to it from `present`, the current
+    /// lock. Returns whether a lock was moved.
     ///
-    /// A node archives a pending lock when the key shares of `present` appear to have been replaced. Call this if the operator confirms
-    /// that they were not replaced after all. The archived lock adds validators, and the archive may hold this node's only copy of their
-    /// key shares.
+    /// The node archives such a lock if peers report a resharing, which makes it obsolete. Call this if the operator confirms that those
+    /// reports were false. The archive may hold this node's only copy of the added validators' key shares.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.
@@ -308,11 +320,11 @@ impl LockRotation {
         Ok(false)
     }
 
-    /// Reads, without verifying it, the cluster lock that is staged to replace the current one. Returns `None` if there is none.
+    /// Reads the new cluster lock that is waiting to replace the current one, without verifying it. Returns `None` if there is none.
     ///
     /// # Errors
     ///
-    /// The lock is damaged, or so is the signing history next to it, which gives the last epoch of the old key shares.
+    /// The lock or the signing history file next to it cannot be read. That file gives the last epoch in which the old key shares may sign.
     pub fn next_lock(&self) -> Result<Option<NextLock>, Error> {
         let output = self.output();
         if !ledger_setup::exists(&output.join(names::LOCK))? {
@@ -323,7 +335,8 @@ impl LockRotation {
         Ok(Some(NextLock { lock, last_epoch }))
     }
 
-    /// Reads the next lock, and runs the same checks on it as a node does at startup. Returns `None` if there is no next lock.
+    /// Reads the new cluster lock that is waiting to replace the current one, and verifies it as a node does at startup. Returns `None` if
+    /// there is none.
     ///
     /// The verification takes seconds for thousands of validators. A marker file records its success, so later calls are fast.
     ///
@@ -366,8 +379,10 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     )
 }
 
-/// Returns the last epoch in which the old key shares may sign, or `None` if they stay valid. A key ceremony stores that epoch as a
-/// placeholder attestation in the signing history file at `history`.
+/// Returns the last epoch in which the key shares that a key ceremony replaces may sign. Returns `None` if the ceremony only adds
+/// validators, and so replaces no shares.
+///
+/// The ceremony stores that epoch in the EIP-3076 file at `history`, as the target of an attestation that was never really signed.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -379,8 +394,9 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// A file that marks the node's new key shares as unused. It is deleted when a process first uses them. The file also records the epoch
-/// after which these shares may sign.
+/// A file which shows that the node's key shares from a resharing have never signed, and records the epoch after which they may. Such
+/// shares have no signatures to lose, so the node can skip its startup check for an outdated slashing protection database. The node deletes
+/// the file before it signs with them.
 #[derive(Clone, Debug)]
 pub struct UnusedSharesMarker(PathBuf);
 
@@ -391,12 +407,13 @@ struct FirstEpochContent {
 }
 
 impl UnusedSharesMarker {
-    /// Returns a handle to the marker file in this data directory. Nothing is read yet.
+    /// Returns a handle to the file in `data` that marks new key shares as never used for signing. Nothing is read yet.
     pub fn of(data: &DataDirectory) -> UnusedSharesMarker {
         UnusedSharesMarker(data.path(names::FIRST_EPOCH))
     }
 
-    /// Writes the file that marks a new lock's key shares as never used. The new shares replace the old ones after `last_old_epoch`.
+    /// Records that the key shares of the cluster lock `lock_hash` have never signed, and may sign after `last_old_epoch`. The node can
+    /// then start with them without waiting for its peers to confirm its slashing protection database.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -405,8 +422,8 @@ impl UnusedSharesMarker {
         replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
     }
 
-    /// Reads the file that marks the new key shares as never used for signing. Returns the new lock's hash and the old shares' last epoch.
-    /// Returns `None` if the file is missing or damaged.
+    /// Reads the file which shows that the key shares from a resharing have never signed. Returns the hash of their cluster lock, and the
+    /// epoch after which they may sign. Returns `None` if the file is missing or damaged.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
         let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
         let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;

@@ -27,7 +27,7 @@ macro_rules! table {
 // - `since_format` is the first version of the backup format that includes the file.
 // - `access` is what a sandboxed node may do with the file.
 table! {
-    /// The cluster lock.
+    /// The cluster lock, the signed file that lists the cluster's operators, its validators and their public key shares.
     pub LOCK = "cluster-lock.json":
         place: Flag, shape: File, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Read;
     /// The node's private key.
@@ -43,7 +43,7 @@ table! {
     /// shares writes there, never the sandboxed one.
     pub VC_CONFIG = "vc-config":
         place: Flag, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Closed;
-    /// The slashing ledger.
+    /// The node's slashing protection database, which the code calls the ledger.
     pub LEDGER = "slashing-ledger.sqlite":
         place: Flag, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Closed;
     /// A signing history (EIP-3076) that the first start imports into the slashing protection database.
@@ -68,20 +68,24 @@ table! {
     /// The directory that holds the next cluster lock and its keystores until the node switches to that lock.
     pub NEXT = ".phalanx.next":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 2), switch: Replaced, access: Closed;
-    /// The first epoch for the node's new key shares. The file exists until the node's first start with those shares.
+    /// Marks that the key shares from a resharing have never signed, and records the epoch after which they may. The file exists until the
+    /// node's first start with those shares.
     pub FIRST_EPOCH = "first-epoch.json":
         place: Ledger, shape: File, writer: Both, backup: Omitted, switch: Replaced, access: Delete;
-    /// The addresses of the operators that are new to the cluster, or whose position in the lock has changed.
+    /// The network addresses of the operators that are new to the cluster, or whose position in the cluster lock has changed. `--p2p-peers`
+    /// identifies operators by position, so its entries no longer apply to them.
     pub PEER_ADDRESSES = "peer-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Brought, access: Read,
         damaged: "the node is missing the addresses of operators who joined later";
-    /// The addresses that the node has learned from its connections.
+    /// The network addresses of the node and its peers, as learned from their connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The directory with the previous cluster locks and their ledgers. It also holds their keystores for a while.
+    /// The archive of the node's previous cluster locks and their slashing protection databases. Their keystores are kept here too, until
+    /// every operator has working, backed-up new key shares.
     pub PREVIOUS_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
-    /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
+    /// The operators' signed statements that a cluster lock has been replaced by a newer one. They prove to a node that still uses the old
+    /// lock that it is outdated.
     pub REPLACEMENT_PROOFS = "lock-ends.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write;
     /// Marks that the operator has left the cluster.
@@ -100,13 +104,14 @@ table! {
     /// Marks that the node has run in the sandbox, and records whether the last such run was as root.
     pub RAN_CONFINED = "ran-confined":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
-    /// Marks that the node has migrated from Charon. The ledger may still lack some messages that Charon signed.
+    /// Marks that the node has migrated from Charon. The slashing protection database may still lack some messages that Charon signed.
     pub AFTER_CHARON = "after-charon":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Delete;
     /// Exists while the doppelganger check runs. That check watches the chain for another client that signs with the validators' keys.
     pub KEYS_WATCHED = "keys-watched":
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
-    /// Marks that the node was restored from a backup, and has yet to pass the rollback check or the doppelganger check.
+    /// Marks that the node was restored from a backup. The file is deleted once the node has passed both the doppelganger check and the
+    /// rollback check, which asks peers for signatures that are missing from the slashing protection database.
     pub(crate) RESTORED = "restored":
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
     /// The slashed validators that have caused the node to halt signing. That halt is called the brake.
@@ -115,12 +120,12 @@ table! {
     /// The validators whose slashing the operator has acknowledged. This acknowledgement lets the node sign again.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
         place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
-    /// The operator's confirmation that the restored key shares have not expired. The file holds a lock hash and the time of the
-    /// confirmation.
+    /// The operator's confirmation that the cluster has not reshared its keys since the restored backup was taken. The file holds the hash
+    /// of the cluster lock and the time of the confirmation.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Delete;
-    /// One public key for each of this node's backups, which holds the matching private key. The node encrypts its current key shares to
-    /// these keys, so that an older backup can still recover them.
+    /// One public key for each backup of this node. Each backup contains the matching private key. The node encrypts its current key shares
+    /// to these keys and stores the result with its peers, so that a node restored from an older backup can fetch and decrypt them.
     pub RECOVERY_KEYS = "recovery-keys.json":
         place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
         damaged: "earlier backups cannot be restored after the next cluster change";
@@ -128,10 +133,11 @@ table! {
     /// which the previous shares could sign.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
-    /// The directory that a restored node uses to recover newer key shares. It holds the backup's secret key, which decrypts encrypted
-    /// copies of those shares. It also holds the encrypted shares and the cluster lock passed to `restore --parcel`, if any.
+    /// The directory with which a restored node recovers key shares that are newer than its backup. Peers keep an encrypted copy of those
+    /// shares, and this directory holds the backup's secret key for decrypting it. If the operator supplied the copy by hand (`restore
+    /// --parcel`), the copy and its cluster lock are here too.
     ///
-    /// The node deletes the directory once it runs the cluster's newest lock.
+    /// The node deletes the directory once it runs with the cluster's newest lock.
     pub RECOVERY = "recovery":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
     /// The directory with the share bundles (encrypted key share backups) of this node and its peers.
@@ -154,7 +160,8 @@ table! {
     pub COMPLETE_EXITS = "complete-exits":
         place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
         damaged: "this node will not publish that exit";
-    /// The record of who may hold partial or complete signatures for the validators' voluntary exits.
+    /// Records who has been given partial or full signatures for voluntary exits, and so may be able to exit a validator. It only informs
+    /// the operator.
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands cannot show who holds exit files";
@@ -169,14 +176,14 @@ table! {
     pub PREVIOUS_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may reject blocks shortly after a fee recipient change";
-    /// The builders on which the operators have agreed (Gloas).
+    /// The builders from which the operators have agreed to request block bids (Gloas).
     pub BUILDERS = "builders.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "the node has no builder list until its peers send it";
     /// Whether the cluster uses blocks from builders. A node without its own setting learns this from its peers.
     pub LEARNED_BUILDER_API = "learned-builder-api.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The builder requests that the cluster has signed for its upcoming proposals (Gloas).
+    /// The signed authorisations with which the cluster's upcoming proposers request bids from builders (Gloas).
     pub BUILDER_REQUESTS = "builder-requests.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The proposer preferences that the cluster has published (Gloas).
@@ -188,13 +195,13 @@ table! {
     /// The latest result for each component and task, such as whether a beacon node could build a block. No duty depends on this file.
     pub ATTEMPTS = "attempts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The slots whose failures the operator has dismissed.
+    /// The slots whose failures, such as a missed block, the operator has acknowledged with `phalanx status --dismiss`.
     pub DISMISSED = "dismissed-failures.json":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Read;
     /// The history of what the validators have earned. No duty depends on it.
     pub EARNINGS = "earnings.sqlite":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The directory with the recordings of the engine's inputs.
+    /// The directory with the duty traces: recordings of everything that the duty engine received, which `phalanx replay` reads.
     pub RECORD = "record":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
 }
@@ -225,13 +232,16 @@ pub const INVITED_OPERATOR: &str = "invited.json";
 /// and whether this operator has confirmed that change.
 pub const NEWCOMER: &str = "newcomer.json";
 
-/// A copy of the cluster lock, which a new operator keeps while joining a running cluster. This lock does not list the new operator yet.
+/// A copy of a running cluster's lock, which a joining operator saves so that an interrupted join does not have to fetch it again. This
+/// lock does not list the joining operator yet.
 pub const RUNNING_LOCK: &str = "running-lock.json";
 
-/// If this node has missed the end of a ceremony, the operator can copy the new lock to this file by hand.
+/// The file from which a node reads the new cluster lock if it has missed the end of a key ceremony. The node's operator gets the lock from
+/// another operator, and copies it to this file by hand. It is in the `NEXT` directory, or in the setup directory of a joining node.
 pub const FINISHED_LOCK: &str = "finished-lock.json";
 
-/// The invitation for a joining operator, who fetches it from this node. The file is in the directory of suggestions.
+/// The file that holds the invitation that this node's operator has issued for a new operator to join the cluster. It is in the directory
+/// of suggested cluster changes.
 pub const INVITATION: &str = "invitation.json";
 
 /// The journal of an unfinished key ceremony, which holds the ceremony's inputs.
@@ -240,7 +250,8 @@ pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 /// The journal of an unfinished ceremony that changes a cluster. The journal holds the ceremony's inputs.
 pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 
-/// The file that holds the hash of the cluster change being executed. It is in the directory where that change stages the new cluster lock.
+/// The file with the ID (hash) of the suggested cluster change that the node is applying. It is in `NEXT`, the directory that holds the new
+/// cluster lock until the node switches to it.
 pub const SUGGESTION: &str = "suggestion";
 
 /// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
@@ -251,19 +262,23 @@ pub(crate) const DRAFT: &str = ".phalanx.draft";
 /// The fee recipients, gas limits and builders for an external validator client.
 pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 
-/// The restored backup's secret key, which decrypts encrypted copies of the node's newer key shares.
+/// The secret key from a restored backup. If the node has received new key shares since that backup, this key decrypts the copy of them
+/// that its peers keep.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// The encrypted copy of the node's newer key shares that the operator passed to `restore --parcel`.
+/// An encrypted copy of key shares that the node received after its backup was taken. A restored node normally fetches this copy from a
+/// peer, but the operator can supply it with `restore --parcel`.
 pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
-/// The cluster lock that belongs to the encrypted key shares in `SUPPLIED_SHARE_BUNDLE`.
+/// The path at which a restore stores the cluster lock for the key shares that it is recovering. Used if the operator supplies an encrypted
+/// copy of those shares by hand, with `phalanx restore --parcel`.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 
 /// The last epoch in which a set of archived keystores could sign. The file is stored next to those keystores.
 pub const LAST_EPOCH: &str = "last-epoch";
 
-/// The temporary file for the peers' watermarks. It is written first, and then renamed into place.
+/// The temporary file for `PEER_WATERMARKS`, the record of the highest epochs and slots that each peer has signed. It is written first, and
+/// then renamed into place.
 pub const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 
 // Endings that are appended to another file's name.
@@ -274,8 +289,8 @@ pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 /// The suffix that is appended to the slashing protection database's path to get the path of a running node's control socket.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
-/// Appended to the ledger's path to name an EIP-3076 signing history that is waiting to be imported. This location is used if the cluster
-/// lock's directory is read-only.
+/// Appended to the slashing protection database's path to name an EIP-3076 file that is waiting to be imported. That file normally goes
+/// next to the cluster lock, and this is the fallback if the lock's directory is read-only.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
 /// The suffix that a signing history file gets once it has been imported into the slashing protection database.

@@ -1,4 +1,5 @@
-//! Reads all marker files of a node. Their meaning is defined in `reconfiguration::node_state`.
+//! Derives a node's state from the *marker files* in its data directory. Each records a fact that must survive a restart, such as that the
+//! node was restored from a backup. `reconfiguration::node_state` defines their meaning.
 
 use error_help::Explanation;
 use reconfiguration::node_state::{Markers, NodeState};
@@ -14,7 +15,8 @@ pub fn has_left() -> Explanation {
 }
 
 impl DataDirectory {
-    /// Reads the marker files, and returns the node state that they show.
+    /// Returns the state that the files in the data directory record, such as whether the node was restored from a backup, is in a
+    /// doppelganger check, or is in the middle of a cluster change.
     pub fn node_state(&self) -> NodeState {
         let has = |name| is_set(&self.path(name));
         let lock_rotation = LockRotation::of(self);

@@ -18,10 +18,11 @@ use tokio::task::JoinHandle;
 
 use crate::{DataDirectory, Error, names};
 
-/// The maximum size of the watermark file. An entry takes about 200 bytes.
+/// The maximum size of the file with the highest epochs and slots that each peer has signed. It takes about 200 bytes per peer and
+/// validator.
 const MAX_BYTES: u64 = 256 << 20;
 
-/// The file with the peers' watermarks for one cluster lock.
+/// The file with the highest epochs and slots that this node has seen each peer sign (the *watermarks*), for one cluster lock.
 #[derive(Clone, Debug)]
 pub struct WatermarkFile {
     path: PathBuf,
@@ -32,8 +33,8 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// The node has recorded its peers' signatures without a gap since this time, in nanoseconds since genesis. Missing in files from
-    /// earlier releases.
+    /// The time since which this node has been running and tracking what its peers sign, in nanoseconds since genesis. A short restart does
+    /// not reset it. Absent in files from earlier releases.
     #[serde(default)]
     since_ns: i64,
     /// When the file was written, in nanoseconds since genesis. Peers' signatures are recorded up to this time. Absent in files of earlier
@@ -64,13 +65,15 @@ struct Mark {
 }
 
 impl WatermarkFile {
-    /// Returns the watermark file in `data` for the cluster lock `lock_hash`.
+    /// Returns a handle to the file in `data` that records the highest epochs and slots signed by each peer under the cluster lock
+    /// `lock_hash`.
     pub fn of(data: &DataDirectory, lock_hash: Root) -> WatermarkFile {
         WatermarkFile { path: data.path(names::PEER_WATERMARKS), lock_hash }
     }
 
-    /// Renumbers the peers in the watermark file, because the next lock may list the operators in different positions. The watermarks of
-    /// operators that have left are dropped. Does nothing unless the file belongs to the previous lock.
+    /// Converts the stored record of each peer's highest signed epochs and slots from the cluster lock `previous` to its successor, `next`.
+    /// The peers are re-indexed, because `next` may list the operators in a different order. Operators that have left are dropped. Does
+    /// nothing unless the file belongs to `previous`.
     pub(crate) fn carry_over(data: &DataDirectory, previous: &cluster::Lock, next: &cluster::Lock) {
         let file = WatermarkFile::of(data, previous.lock_hash);
         let Ok(content) = file.read() else { return };
@@ -94,7 +97,8 @@ impl WatermarkFile {
         let _ = WatermarkFile::of(data, next.lock_hash).write(&renumbered);
     }
 
-    /// Reads the file. The result is empty if it cannot be read or belongs to another cluster.
+    /// Loads the highest epochs and slots that this node has seen each peer sign. The result is empty if their file cannot be read or
+    /// belongs to another cluster.
     pub fn load(&self) -> PeerMemory {
         match self.read() {
             Ok(content) if content.lock_hash == self.lock_hash => to_memory(content),
@@ -121,7 +125,7 @@ impl WatermarkFile {
         serde_json::from_slice(&json).map_err(|error| error.to_string())
     }
 
-    /// Replaces the file.
+    /// Replaces the file's content with `memory`, the highest epochs and slots that each peer has signed.
     pub(crate) fn write(&self, memory: &PeerMemory) -> Result<(), Error> {
         let json = serde_json::to_vec(&self.to_file_content(memory)).expect("marks always make JSON");
         let draft = self.path.with_file_name(names::PEER_WATERMARKS_DRAFT);
@@ -133,7 +137,7 @@ impl WatermarkFile {
         replace_atomically().or_else(|cause| crate::directory::overwrite_instead(&self.path, &json, cause))
     }
 
-    /// Converts the watermarks to the form in which the file stores them.
+    /// Converts the in-memory record of each peer's highest signed epochs and slots to its on-disk form.
     fn to_file_content(&self, memory: &PeerMemory) -> Content {
         let to_stored = |(key, watermark): (&GroupKey, &Watermark)| Mark {
             key: key.0,
@@ -154,8 +158,8 @@ impl WatermarkFile {
         }
     }
 
-    /// Starts a task that writes each new value of the channel to the file, until the channel closes. The watermarks of a large cluster
-    /// take megabytes. To free that memory, the task moves each value out of the channel.
+    /// Starts a task that writes each update from `latest` to the file, until the channel closes. An update holds every peer's highest
+    /// signed epochs and slots, and can take megabytes. To free that memory, the task leaves an empty value in the channel.
     ///
     /// After each write, `report_failure` is called with `true` if the write failed, and `false` otherwise.
     pub fn store_latest(
@@ -181,7 +185,7 @@ impl WatermarkFile {
     }
 }
 
-/// Converts the parsed file to the in-memory record of each peer's highest signatures, which the rollback check uses.
+/// Converts the parsed file to the in-memory record of the highest epochs and slots that this node has seen each peer sign.
 fn to_memory(content: Content) -> PeerMemory {
     let to_watermark = |Mark { key, source, target, block }: Mark| {
         let vote = source.zip(target).map(|(source, target)| AttestationEpochs { source, target });

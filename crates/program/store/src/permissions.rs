@@ -17,7 +17,8 @@ const OTHERS_ENTER: u32 = 0o001;
 /// The files with a node's secrets.
 #[derive(Debug, Default)]
 pub struct SecretFiles {
-    /// The node's private key file and the passphrase file, which are reported individually.
+    /// The node's private key file and the passphrase file. A warning about permissions names these files by their own paths, but names
+    /// only the directory for key shares.
     single: Vec<PathBuf>,
     /// One path per key share: its password file, or the keystore itself if there is no password file. There may be thousands, so a warning
     /// about permissions names their directories instead.

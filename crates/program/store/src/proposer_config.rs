@@ -24,18 +24,19 @@ use crate::{Error, cluster_files, directory, fees};
 /// The maximum size of the file, which is enough for 100,000 validators with an entry each.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The text that precedes the file's checksum. `AFTER_CHECKSUM` separates the checksum from the bytes that it covers.
+/// The text with which Phalanx starts `proposer-config.json`. It is followed by the checksum in hex, then `AFTER_CHECKSUM`, then the
+/// content that the checksum covers.
 const BEFORE_CHECKSUM: &str = "{\n  \"phalanx_checksum\": \"";
 const AFTER_CHECKSUM: &str = "\",";
 
 /// The settings that `proposer-config.json` must contain for one node's validator client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The cluster's validators, in the lock's order.
+    /// The cluster's validators, in the order in which the cluster lock file lists them.
     pub validators: Vec<ValidatorSettings>,
     /// The builders from which the node requests bids.
     pub builders: Vec<Builder>,
-    /// The node's minimum bid, in Gwei.
+    /// The lowest builder bid that this node accepts for a block proposal, in Gwei.
     pub min_bid: u64,
     /// The node's builder boost factor, in percent.
     pub boost_factor: u64,
@@ -52,7 +53,8 @@ pub struct ValidatorSettings {
     pub fee_recipient: Address,
     /// The gas limit for proposer preferences.
     pub gas_limit: u64,
-    /// False if the gas limit follows the network's schedule, and no schedule is known yet.
+    /// False if the validator should use the gas limit that the network's configuration schedules for each epoch, but the node knows no
+    /// such schedule yet. `gas_limit` then falls back to the one in the validator's builder registration.
     pub is_gas_limit_known: bool,
 }
 
@@ -74,7 +76,7 @@ pub enum Existing {
 /// password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// What is wrong.
+    /// What is wrong with the validator client's proposer config file.
     pub cause: String,
     /// How to fix it.
     pub help: String,
@@ -108,7 +110,7 @@ pub fn validators(
     lock.validators.iter().filter_map(settings).collect()
 }
 
-/// Reads the file, and determines who wrote it.
+/// Reads the `proposer-config.json` at `path`, and uses its checksum to tell whether Phalanx wrote it and nobody has edited it since.
 pub fn read(path: &Path) -> Existing {
     let is_link = match path.symlink_metadata() {
         Ok(metadata) => metadata.is_symlink(),
@@ -239,11 +241,14 @@ fn most_common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
     counts.into_iter().max_by_key(|(_, count)| *count).map(|(value, _)| value)
 }
 
-/// Returns the builder URL to put into the validator client's proposer config.
+/// Returns a stripped-down URL for `builder`, to put into the validator client's proposer config: just an origin, plus a fragment if
+/// needed.
 ///
-/// The client only uses this URL to derive the builder's authentication data, which it signs. The node requests bids from the builder's
-/// real address. The URL therefore omits credentials and paths, which do not belong in a world-readable file. It also omits any character
-/// that a start script's shell might interpret.
+/// The client never connects to this URL. It only takes the fragment, or else the host name, as the data to sign when it authorises bid
+/// requests. The node requests the bids from the builder's real address.
+///
+/// So the URL can omit credentials and paths, which do not belong in a world-readable file. It also omits any character that a start
+/// script's shell might interpret.
 fn client_url(builder: &Builder) -> String {
     let plain_origin = |url: &str| {
         let origin = Url::parse(url).ok()?.origin().ascii_serialization();

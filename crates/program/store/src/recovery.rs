@@ -13,17 +13,20 @@ pub use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The maximum size of the files that this module reads.
+/// The maximum size in bytes of the two files that this module reads: the list of recovery keys, and the record of when the current key
+/// shares took over.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then reminds its
-/// operator to create a new backup.
+/// Reads the public keys to which the node encrypts its key shares, so that an older backup can recover them. There is one key per backup.
+///
+/// Returns no keys if the file is missing or damaged. The node then reminds its operator to create a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
 }
 
-/// Stores the public recovery keys of the node's backups.
+/// Stores the public recovery keys of the node's backups. Each backup holds the private half of one key. The node encrypts its later key
+/// shares to these keys and gives the result to its peers, so that even an old backup can recover those shares.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -37,17 +40,20 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the [`Generation`] of `lock`, which shows whether it is older or newer than another of the cluster's locks.
+/// Returns the position of `lock` in the cluster's sequence of cluster locks. Comparing two such [`Generation`] values shows which lock is
+/// newer.
 ///
-/// Locks are ordered by the epoch at which their key shares replaced the previous ones, then by their number of validators. The epoch is
-/// read from the file `names::SHARES_BEGIN`.
+/// Every new lock either replaces the key shares or adds validators. So locks are ordered by the epoch at which their key shares replaced
+/// the previous ones, then by their number of validators. The epoch is read from the file `names::SHARES_BEGIN`.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Returns the position of `lock` in the cluster's sequence of locks. Unlike [`generation`], takes the content of the file
-/// [`names::SHARES_BEGIN`] instead of reading it.
+/// Returns the position of `lock` in the cluster's sequence of locks. Comparing two positions shows which lock is newer.
+///
+/// `content` is the content of [`names::SHARES_BEGIN`], the file that records when the current key shares replaced the previous ones.
+/// [`generation`] does the same, but reads that file itself.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
     // Format: `<shares hash> <last epoch of the previous shares>`. The epoch is ignored unless the hash matches the shares in `lock`.
     let text = String::from_utf8_lossy(content);

@@ -10,19 +10,19 @@ use reconfiguration::{Id, LockSummary, ReplacementProofs};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
-/// The name of a legacy marker file. When the cluster abandoned a change, release 0.3.0 put this file into the ceremony's archived
-/// directory.
+/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. It is stored with the
+/// files of that change's key ceremony, under `former-locks`.
 const VOID: &str = "void";
 
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Reads what the node knows about changes to its cluster: the proofs that locks were replaced, and the changes that were abandoned. `lock`
-/// is the node's current cluster lock. A missing file counts as empty.
+/// Reads the node's record of past cluster changes: the operators' signed statements that a cluster lock was replaced, and the changes that
+/// were abandoned. `lock` is the node's current cluster lock. A missing file counts as empty.
 ///
 /// # Errors
-/// The file exists but cannot be read or parsed. This is an error because the file may have recorded that the key shares of `lock` have
-/// expired.
+/// The file exists but cannot be read or parsed. It cannot be ignored, because it may record that a resharing has replaced the key shares
+/// of `lock`.
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<ReplacementProofs, Error> {
     let json = checked_json(data)?;
     let mut proofs = ReplacementProofs::open(LockSummary::of(lock), key.clone(), &json);
@@ -35,7 +35,8 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Replacem
     Ok(proofs)
 }
 
-/// Reads the replacement proofs file, checks that it is well formed, and returns its bytes. Returns no bytes if the file does not exist.
+/// Reads the file with the operators' signed statements that earlier cluster locks were replaced. Checks that it is well formed, and
+/// returns its bytes. Returns no bytes if the file does not exist.
 pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     let path = data.path(names::REPLACEMENT_PROOFS);
     if !ledger_setup::exists(&path)? {
@@ -82,10 +83,11 @@ pub fn write(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Err
     Ok(())
 }
 
-/// Builds the path and content of the `REPLACEMENT_PROOFS` file for the new data directory after a cluster change.
+/// Builds the file that lists earlier cluster locks, with the operators' signed statements that each was replaced. It goes into the node's
+/// new data directory after a cluster change has replaced `old_lock`. `key` is the node's identity key.
 ///
-/// The file holds the operators' signed reports that earlier cluster locks were replaced, copied from `old_directory`. It also lists
-/// `old_lock`, so that the node recognises peers that still use that lock.
+/// The statements are copied from `old_directory`, and are omitted if it is `None` or unreadable. `old_lock` is always listed, so that the
+/// node recognises peers that still use it.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // The caller stores this file together with the new key shares, and a read error must not prevent that. So on an error, start without
     // proofs.
@@ -95,11 +97,11 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
-/// Writes a marker file named `void` for each cluster change that the operators began but gave up. The operator might downgrade to release
-/// 0.3.0, which recognises such a change only by this marker.
+/// Writes an empty file named `void` for each cluster change whose key ceremony the operators started and then abandoned. This is only
+/// needed after a downgrade to Phalanx 0.3.0, which has no other way to tell that a change was abandoned.
 ///
 /// # Errors
-/// A marker file or its directory cannot be written.
+/// A file or its directory cannot be written.
 pub fn note_void_for_older_releases(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Error> {
     for id in proofs.void_changes() {
         let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);

@@ -1,6 +1,8 @@
-//! The columns of [the table of a node's files](crate::names::TABLE).
+//! The types that describe each file in a node's data directory: where it is, who writes it, whether it is backed up, and so on.
+//! [`TABLE`](crate::names::TABLE) has one `Row` per file or directory.
 
-/// Describes one file or directory in a node's data directory, and how backups, lock rotation and the sandbox treat it.
+/// Describes one file or directory in a node's data directory. This includes whether it is backed up, what happens to it when the cluster
+/// lock is replaced, and whether the sandboxed node process may access it.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
     /// The name of the file or directory.
@@ -13,19 +15,19 @@ pub struct Row {
     pub writer: Writer,
     /// What a backup and a restore do with the file.
     pub backup: Backup,
-    /// What happens to this row's file when the node switches to a new cluster lock.
+    /// What happens to the file when the node switches to a new cluster lock after a cluster change.
     pub switch: Switch,
-    /// What a confined node may do with the file.
+    /// What the node process may do with the file when it runs in its sandbox.
     pub access: Access,
-    /// Describes what the node loses if this JSON file is damaged. `phalanx check` and backups print this text when they find damage. If
-    /// the text is empty, the file is not checked.
+    /// What the node loses if the file `name` is corrupt. `phalanx check` and `phalanx backup` print this text if the file is not valid
+    /// JSON. Leave it empty to exclude the file from that check.
     pub loss: &'static str,
 }
 
-/// Where one of a node's files is located.
+/// Which directory holds one of a node's files: the cluster lock's, the slashing protection database's, or one chosen on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A command-line flag sets the path. By default, the file is next to the cluster lock.
+    /// The file has its own command-line option that sets its path. By default, it is next to the cluster lock.
     Flag,
     /// The file is in the same directory as the cluster lock. That directory may be read-only.
     Lock,
@@ -36,17 +38,17 @@ pub enum Place {
 /// Whether a name in the data directory refers to a file or a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// One file.
+    /// The name refers to a single file, not a directory.
     File,
     /// A directory.
     Directory,
 }
 
-/// Who writes a file.
+/// Who writes a given file in the data directory: cluster setup, the running node, the operator's CLI commands, or both of the last two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// The file is written by cluster setup, by a restore, or manually by the operator. The node needs write access only when it switches
-    /// to a new cluster lock.
+    /// For files that do not change while the node runs. They are written by cluster setup, by a restore, or manually by the operator. The
+    /// node needs write access only when it switches to a new cluster lock.
     SetUp,
     /// Only the node writes the file.
     Node,
@@ -56,8 +58,7 @@ pub enum Writer {
     Both,
 }
 
-/// How backups and restores treat one file of the data directory. The field of `Copied` and `Built` is the first version of the backup
-/// format that includes the file.
+/// How backups and restores treat one file of the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
@@ -71,24 +72,25 @@ pub enum Backup {
     Rebuilt,
 }
 
-/// What happens to a file when the node switches to the next lock.
+/// What happens to a file in the data directory when the node switches to a new cluster lock after a cluster change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// Switching to the next cluster lock leaves the file unchanged.
+    /// A file with this setting is left unchanged when the node replaces its cluster lock after a cluster change.
     Stays,
-    /// If the next cluster lock's directory has this file, switching to that lock moves the file into the node's directory.
+    /// A cluster change may bring a new version of the file, which is staged with the new cluster lock. If so, that version is moved into
+    /// the data directory when the node switches to the new lock. Otherwise the file stays as it is.
     Brought,
-    /// The file is deleted.
+    /// The file is deleted when the node switches to a new cluster lock.
     Removed,
-    /// `LockRotation::switch` replaces or creates the file if the cluster change requires it. Choosing this variant is not enough: the
-    /// switch needs its own code for each such file.
+    /// The file is replaced or created when the node switches to a new cluster lock, if the cluster change requires it. This variant
+    /// triggers nothing by itself: each such file needs its own code in `LockRotation::switch`.
     Replaced,
 }
 
 /// What a sandboxed node is allowed to do with a file, or with the files in a directory. A compromised node has the same rights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// The node has no access.
+    /// The sandboxed node may not read, write or delete the file.
     Closed,
     /// The node may read the file.
     Read,
@@ -96,6 +98,7 @@ pub enum Access {
     Delete,
     /// The node may read, write and delete the file.
     Write,
-    /// The path is a directory, and the node's access is defined separately for each file or subdirectory in it.
+    /// The path is a directory with no single permission. What the sandboxed node may read, write or delete is defined separately for each
+    /// file or subdirectory in it.
     Parts,
 }

@@ -25,7 +25,8 @@ use wire::charon::Codec;
 use crate::DataDirectory;
 use crate::names;
 
-/// The maximum size of a file of proofs. There is one file for each peer and epoch, and 10,000 validators take 4 MB.
+/// The maximum size in bytes of a file of partial selection proofs, which determine the aggregators. There is one file for each peer and
+/// epoch, and 10,000 validators take 4 MB.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// The maximum number of batches of partial selection proofs that may wait to be written to disk. Further batches are dropped.
@@ -102,7 +103,8 @@ fn file_name(epoch: Epoch, peer: PeerIndex) -> String {
     format!("{epoch}-{peer}")
 }
 
-/// Parses a file's name into the epoch and the peer of its proofs.
+/// Parses a file name of the form `<epoch>-<peer index>`. Such a file holds the partial selection proofs that this peer signed for that
+/// epoch.
 fn parse_name(path: &Path) -> Option<(Epoch, PeerIndex)> {
     let (epoch, peer) = path.file_name()?.to_str()?.split_once('-')?;
     Some((Epoch(epoch.parse().ok()?), PeerIndex(peer.parse().ok()?)))
@@ -136,8 +138,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Appends each queued set of proofs to its file as one line. Runs until the store is dropped. Once a line would take a file beyond
-/// `MAX_BYTES`, nothing more is written to that file.
+/// Appends each set of partial selection proofs from `receiver`, as one line, to the file in `directory` for its epoch and peer. Runs until
+/// the store is dropped. Once a line would take a file beyond `MAX_BYTES`, nothing more is written to that file.
 fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
     // The `u64` is the total size of the file's lines in bytes. It includes the lines that were skipped because of the size limit.
     let mut open_files: BTreeMap<String, (File, u64)> = BTreeMap::new();

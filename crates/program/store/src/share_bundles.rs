@@ -39,7 +39,8 @@ pub fn read(path: &Path) -> Result<ShareBundle, Error> {
 }
 
 impl ShareBundleStore {
-    /// Reads the labels of the stored share bundles. A damaged bundle counts as missing, so its owner sends it again.
+    /// Opens the store of share bundles, the encrypted copies of key shares that this node keeps for itself and its peers. Only their
+    /// unencrypted headers are held in memory. A damaged bundle counts as missing, so the node whose shares it held sends it again.
     pub fn open(data: &DataDirectory) -> ShareBundleStore {
         let directory = data.path(names::SHARE_BUNDLES);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -52,7 +53,7 @@ impl ShareBundleStore {
         ShareBundleStore { directory, labels }
     }
 
-    /// Returns the labels of all stored share bundles.
+    /// Returns the unencrypted header (label) of each stored share bundle, which is an encrypted copy of one node's key shares.
     pub fn all(&self) -> Vec<Label> {
         self.labels.values().copied().collect()
     }

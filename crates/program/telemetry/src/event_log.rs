@@ -248,7 +248,11 @@ fn of_ledger(rejection: Option<&Rejection>) -> (Option<&'static str>, Option<Str
     (rejection.map(Rejection::code), rejection.map(Rejection::to_string))
 }
 
-/// Logs the outcome of a finished duty. `leader` is set if the leader caused the duty to be missed.
+/// Logs the outcome of a finished duty.
+///
+/// - `absent` names the peers whose partial signatures were missing.
+/// - `leader` names the consensus leader if the duty was missed because that node did not publish the block.
+/// - `signs_itself` is true if this node signs without an external validator client.
 fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_itself: bool) {
     let DutyReport { duty, key, missed, rejection, participants, .. } = report;
     let operators: Vec<u8> = participants.iter().map(|share| share.number() - 1).collect();

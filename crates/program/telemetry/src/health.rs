@@ -15,7 +15,8 @@ use crate::metrics::Readings;
 const PERIOD: Duration = Duration::from_secs(30);
 /// The number of readings over which rates and averages are computed, which covers five minutes.
 const RECENT: usize = 10;
-/// The number of readings over which chain heads are counted, which covers one hour.
+/// The number of metric snapshots that cover one hour, at one snapshot per `PERIOD`. The health checks on chain heads, such as how many
+/// arrive late, look back this far.
 const HOUR: usize = 120;
 
 /// The block-related beacon node requests, which have a higher latency limit than the others.
@@ -130,7 +131,8 @@ struct Window<'a> {
 }
 
 impl Window<'_> {
-    /// Builds the window from the stored readings. `kept` must hold at least one, and be ordered newest first.
+    /// Picks the latest snapshot of the metrics, and those from about five minutes and one hour ago. If `kept` does not reach back that
+    /// far, its oldest snapshot is used. `kept` must not be empty, and must be ordered newest first.
     fn of(kept: &VecDeque<Readings>) -> Window<'_> {
         let oldest_of = |count| &kept[kept.len().min(count) - 1];
         Window { now: oldest_of(1), minutes_ago: oldest_of(RECENT), hour_ago: oldest_of(HOUR) }

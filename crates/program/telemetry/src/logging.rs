@@ -85,7 +85,7 @@ pub struct Counters {
     warnings: Family<OfTopic, Counter>,
     errors: Family<OfTopic, Counter>,
     dropped: Counter,
-    /// By topic, the warnings and errors since the last [`Counters::take_new_counts`].
+    /// The `[warnings, errors]` logged since the last [`Counters::take_new_counts`], keyed by the log lines' `topic` field.
     new_counts: Arc<parking_lot::Mutex<BTreeMap<String, [u64; 2]>>>,
 }
 
@@ -181,8 +181,8 @@ pub fn flush() {
     }
 }
 
-/// Sets the log file to which [`last_words`] writes why the process is exiting, even if it exits before logging starts. Later calls have no
-/// effect.
+/// Sets the log file for the process's exit message, so that [`last_words`] can write it there even if logging has not started. Only the
+/// first call has an effect.
 pub fn name_file(path: &Path, format: Format) {
     FILE.get_or_init(|| (path.to_owned(), format));
 }
@@ -241,7 +241,8 @@ pub fn check_level(level: &str) -> Result<(), String> {
     filter(level).map(drop)
 }
 
-/// The suffix of a log level that adds a line for every missed duty, including those whose warning is suppressed as a repeat.
+/// A filter directive that the operator can append to the log level, as in `info,missed_duty=debug`. It makes the node log every missed
+/// duty, including those whose warning is suppressed as a repeat.
 const MISSED_DUTIES: &str = ",missed_duty=debug";
 
 /// Builds a log filter from a level. Libraries log only errors, unless the operator names them. `yamux` is silenced, because it logs an

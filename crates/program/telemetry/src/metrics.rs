@@ -289,24 +289,27 @@ impl Metrics {
         self.active.set(count as i64);
     }
 
-    /// Sets the node's readiness code.
+    /// Sets the `app_monitoring_readyz` gauge. `code` is a `Readiness` discriminant: 1 means ready, and each other value is a reason why
+    /// the node is not.
     pub fn ready(&self, code: i64) {
         self.readyz.set(code);
     }
 
-    /// Increments the counter for unfair leader rotation. Call this after a block if `leader` has led clearly more block proposals than the
-    /// rotation assigned to it.
+    /// Increments the metric for unfair leader rotation in consensus. Nodes should take turns to lead block proposals. Call this when
+    /// `leader` has led a block in another node's turn, and has recently led clearly more blocks than it had turns (see
+    /// `LeaderShare::if_skewed`).
     pub fn skewed_share(&self, leader: qbft::PeerIndex) {
         self.consensus.count_skewed_share(leader);
     }
 
-    /// Sets whether the node is refusing to sign blocks and attestations. It refuses while its slashing protection database is unconfirmed,
-    /// or while a second node uses its key.
+    /// Sets whether the node is refusing to sign blocks and attestations. For example, it refuses while its slashing protection database
+    /// may be missing recent signatures, or if another process was already running with the same node key.
     pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
     }
 
-    /// Sets the epoch from which a starting node will sign attestations, or 0 if it is not waiting.
+    /// Sets the first epoch in which a starting node may sign attestations, or 0 if it is not waiting. A node waits while it cannot rule
+    /// out that its slashing protection database is missing recent signatures.
     pub fn votes_from(&self, epoch: u64) {
         self.rollback.votes_from(epoch);
     }
@@ -337,7 +340,8 @@ impl Metrics {
         outcome.inc();
     }
 
-    /// Sets how far the wall clock is ahead of the node's clock.
+    /// Sets how far the system time is ahead of the node's internal clock, which times the slots. The value is negative if the system time
+    /// is behind.
     pub fn clock_drift(&self, drift_ns: i64) {
         self.clock_drift.set(drift_ns as f64 / 1e9);
     }

@@ -33,7 +33,8 @@ use crate::starting;
 /// For how many epochs a one-off failure, such as a missed block, keeps the `phalanx_losing` gauge set.
 const LOSING_EPOCHS: u64 = 3;
 
-/// The HTTP server at the monitoring address. It starts before the node has a beacon node, and the running node's pages are added later.
+/// The HTTP server at the monitoring address. It starts before the node has connected to a beacon node, so `/metrics`, `/livez` and
+/// `/readyz` are available during startup. The dashboard is added once the node is running.
 pub struct Endpoint {
     pages: Arc<Mutex<Router>>,
     begin: starting::Begin,
@@ -152,12 +153,13 @@ impl Monitor {
         }
     }
 
-    /// Returns a snapshot of the current facts for diagnosis.
+    /// Returns a snapshot of the state of this node and its cluster, from which `diagnose` derives the problems to report.
     pub(crate) fn facts(&self) -> Facts {
         Facts::gather(&self.identity, self.me.0.into(), &self.observed(), self.clock.now(), &self.spec)
     }
 
-    /// Locks the observations. Duties are blocked while the guard is held.
+    /// Locks the latest observed state of this node, its peers and its beacon nodes. The code that runs duties records its events there, so
+    /// it is blocked while the guard is held.
     pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
         self.node.observations.lock()
     }

@@ -14,8 +14,8 @@ use store::usage::Usage;
 /// The CPU time in milliseconds of this node's keeper, the parent process that holds the key shares. Only set if the node is sandboxed.
 static KEEPER: OnceLock<AtomicU64> = OnceLock::new();
 
-/// Records that the node is sandboxed, and adds `processor` to the metrics. `processor` is the CPU time of the parent process, which holds
-/// the key shares.
+/// Records the total CPU time (`processor`) of the keeper, the parent process that holds the key shares. The sandboxed child process calls
+/// this, and adds that time to its own in the CPU metric. Calling this also makes the metrics report the node as sandboxed.
 pub fn note_keeper(processor: Duration) {
     KEEPER.get_or_init(AtomicU64::default).store(processor.as_millis() as u64, Ordering::Relaxed);
 }

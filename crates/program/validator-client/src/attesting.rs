@@ -26,7 +26,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 const SERVED_SLOTS: u64 = 2;
 
 /// Attests with every validator that has a duty in the slot, and aggregates with those that were selected. A duty that becomes known late
-/// is still performed, as long as the node would serve its data.
+/// is still performed until the end of the next slot. After that, the Phalanx node no longer serves the attestation data.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     // The node chooses what to vote for, and refuses a block that is not verified.
     client.until_head(slot, client.parts.spec.attestation_due_ns(slot)).await;
@@ -132,7 +132,8 @@ impl<N> Client<N> {
         });
     }
 
-    /// Waits briefly for the slot's attestations to finish, if there are any.
+    /// Waits until this client is done with the slot's attestations, if it has any, but for at most `HEAD_START`. Less urgent duties call
+    /// this first, so that their signing does not take CPU time from the attestations.
     pub(crate) async fn after_attestations(&self, slot: Slot) {
         let mut attested = self.attested.subscribe();
         let _ = timeout(HEAD_START, attested.wait_for(|last| *last >= slot)).await;

@@ -53,12 +53,14 @@ impl Duties {
         known.selections = known.selections.split_off(&epoch);
     }
 
-    /// Sets the validators, with the public keys by which the node refers to them.
+    /// Replaces the map from each validator's index to the public key by which the node refers to it. That is the validator's full public
+    /// key for the built-in validator client, and can be a key share's public key for a client that uses the validator API.
     pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, PublicKeyBytes>) {
         self.known().validators = validators;
     }
 
-    /// Returns the validators, with the public keys by which the node refers to them.
+    /// Returns each validator's public key, by validator index. These are the keys that identify the validators in requests to the `Node`
+    /// and to the signer.
     pub fn validators(&self) -> BTreeMap<ValidatorIndex, PublicKeyBytes> {
         self.known().validators.clone()
     }
@@ -144,7 +146,7 @@ impl Duties {
         }
     }
 
-    /// Whether the node has returned any selection proofs for the epoch, even if some are missing.
+    /// Returns true once a request for the epoch's combined selection proofs has succeeded. Some attesters may still have no proof.
     pub fn has_selections(&self, epoch: Epoch) -> bool {
         self.known().selections.contains_key(&epoch)
     }

@@ -59,8 +59,8 @@ impl From<ApiError> for Failure {
 }
 
 impl Failure {
-    /// Converts a signer's error into a failure. A timeout is not blamed on the signer if the deadline had already passed when it was
-    /// called.
+    /// Converts a signer's error into a duty failure. `had_time` is false if the deadline had already passed before the signer was called.
+    /// A timeout then becomes `Failure::NoTimeLeft`, and is not blamed on the signer.
     pub(crate) fn of_signer(error: SignerError, had_time: bool) -> Failure {
         match error {
             SignerError::TimedOut { .. } if !had_time => Failure::NoTimeLeft,

@@ -4,10 +4,10 @@ use eth::{Root, Slot};
 
 use crate::{Client, Failure, Node};
 
-/// How many times per slot the node is polled for whether its head is verified. No event announces that.
+/// How many times per slot to poll the head while it is optimistic. No event announces that the execution client has verified it.
 const QUERIES_A_SLOT: i64 = 24;
 
-/// A head of the chain.
+/// The chain's head block as reported to the validator client, with the dependent roots that show whether a reorg has changed the duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Head {
     /// The slot of the head block.
@@ -16,8 +16,8 @@ pub struct Head {
     pub block: Root,
     /// The root of the block that determines the duties of the head's epoch. Zero if the node does not report it.
     pub previous_dependent_root: Root,
-    /// The root of the block that determines the attester duties of the epoch after the head's epoch. The name follows the Beacon API's
-    /// `current_duty_dependent_root`. Zero if the node does not report it.
+    /// The root of the block that determines the attester duties for the epoch after the head's epoch. That block is the last one before
+    /// the head's epoch, and the Beacon API calls it `current_duty_dependent_root`. Zero if the node does not report it.
     pub current_dependent_root: Root,
     /// Whether the execution client has not verified the block yet.
     pub is_optimistic: bool,

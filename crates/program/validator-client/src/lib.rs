@@ -1,17 +1,17 @@
-//! The built-in validator client: requests from a node what to sign, has it signed, and submits the signatures.
+//! The built-in validator client: requests from a Phalanx node what to sign, has it signed, and submits the signatures.
 //!
 //! For each duty, the `Client` takes these steps:
 //!
 //! 1. It requests what to sign from the `Node`: attestation data, a block, a payload, an aggregate or a contribution. The node also
 //!    supplies the combined selection proofs.
-//! 2. For a block or an attestation, it gets a permit from the slashing ledger (`Permits`).
+//! 2. For a block or an attestation, it gets the slashing protection database's permission to sign (`Permits`).
 //! 3. It has the `Signer` sign, with key shares in this process or in a remote signer.
 //! 4. It submits the partial signatures to the `Node`.
 //!
 //! The node may be in this process or behind HTTP. The code that starts the client supplies the duties ([`Duties`]) and the chain's heads
 //! ([`Client::saw`]).
 //!
-//! Never here: consensus, a decision on what may be signed, keys, a request to a beacon node.
+//! Never here: this crate must not run consensus, decide what is safe to sign, hold keys, or contact a beacon node.
 //!
 //! Read next: [`Node`], then `attesting.rs`.
 
@@ -50,7 +50,9 @@ pub use signing::Permits;
 /// not yet due.
 const QUIET_PART: i64 = 40;
 
-/// The node that a client signs for. It identifies validators by the same public keys as the [`Signer`].
+/// The Phalanx node as the validator client sees it. Like a beacon node, it supplies the data to sign and receives the signatures.
+///
+/// An implementation must identify each validator by the same public key as the [`Signer`] does.
 pub trait Node: Backend {
     /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
@@ -66,8 +68,8 @@ pub trait Node: Backend {
         async {}
     }
 
-    /// Submits the messages that authorize requesting bids from builders for these proposers, signed with this node's key shares. Returns
-    /// one result per item, in the same order.
+    /// Submits this node's partial signatures of the messages with which a proposer authenticates its bid requests to a builder (Gloas).
+    /// Each item is the proposer's public key and one such message. Returns one result per item, in the same order.
     fn submit_to_builders(
         &self,
         items: Vec<(PublicKeyBytes, SignedBuilderRequestAuth)>,
@@ -82,7 +84,7 @@ pub struct Parts<N> {
     pub node: N,
     /// The signer that holds the key shares.
     pub signer: Arc<dyn Signer>,
-    /// The slashing ledger.
+    /// The slashing protection database, which must permit each block and attestation before it is signed.
     pub permits: Arc<dyn Permits>,
     /// The chain's specification.
     pub spec: Arc<Spec>,
@@ -133,11 +135,11 @@ impl<N: Node> Client<N> {
         self.run_from(first)
     }
 
-    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for new key shares.
-    /// With other shares, an earlier process may already have signed in that slot.
+    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for key shares that
+    /// have never signed. With other shares, an earlier process may already have signed in that slot.
     ///
-    /// A slot's work is chosen only once. So this first waits until the duties are known and the signer has all its key shares, where
-    /// `validators` is the expected number. It stops waiting once a quarter of the slot `first` has passed.
+    /// The client decides only once per slot which validators to sign for. So this waits until the duties are known and the signer has
+    /// loaded `validators` key shares, but only until a quarter of the slot `first` has passed.
     pub async fn run_with_new_shares(self: Arc<Self>, first: Slot, validators: usize) {
         let Parts { spec, clock, signer, .. } = &self.parts;
         let last_moment = spec.slot_start_ns(first) + spec.slot_duration_ns() / 4;

@@ -18,8 +18,8 @@ use crate::{Client, Failure, Node, QUIET_PART};
 /// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::proposing";
 
-/// Proposes a block if the signer has the share of the slot's proposer. RANDAO reveals are signed early, so a reorg may change the proposer
-/// in the meantime. The proposal then restarts for the new one.
+/// Proposes a block if the signer has a key share of the slot's proposer. The work begins before the slot, so that the RANDAO reveal is
+/// signed early. If a reorg changes the proposer in the meantime, the work restarts for the new one.
 pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if slot == Slot(0) {
         return;
@@ -99,7 +99,8 @@ async fn propose_block<N: Node>(
     if is_self_built { sign_payload(client, duty, block).await } else { Ok(()) }
 }
 
-/// Signs the payload that comes after the block (Gloas).
+/// Fetches, signs and submits the execution payload for the self-built block with the root `block`. From Gloas on, the payload is published
+/// separately, after its beacon block.
 async fn sign_payload<N: Node>(client: &Client<N>, duty: ProposerDuty, block: Root) -> Result<(), Failure> {
     let slot = duty.slot;
     let payload = client.parts.node.payload(slot, block).await?;
@@ -133,8 +134,9 @@ impl<N: Node> Client<N> {
         submit_batches(self.slot_now(), signed, complete, submit).await == of_own.len()
     }
 
-    /// Signs and submits the authorizations that proposers need in order to request bids from builders. As with [`Client::prefer`], only
-    /// validators whose key shares the signer has are included. Returns false if any has failed.
+    /// Signs and submits the messages that authenticate a proposer when it requests a bid from a builder (Gloas). Like [`Client::prefer`]
+    /// for proposer preferences, skips validators for which the signer has no key share. Returns false if any other message was not signed
+    /// or not accepted.
     pub async fn authorize_builder_requests(
         &self,
         mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>,

@@ -22,12 +22,13 @@ const KEPT: usize = 4;
 /// The maximum number of attester selection proofs per request. The node needs about 2 kB for each while it processes them.
 const PROOFS_AT_ONCE: usize = 1_024;
 
-/// A sync committee member that contributes for a subcommittee.
+/// A sync committee member that was selected to aggregate its subcommittee's messages into a `SyncCommitteeContribution`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contributor {
     pub(crate) pubkey: PublicKeyBytes,
     pub(crate) validator: ValidatorIndex,
-    /// The member's combined selection proof.
+    /// The selection proof that makes this validator an aggregator for its sync subcommittee. It is the full signature, combined from the
+    /// operators' partial proofs.
     pub(crate) proof: SignatureBytes,
 }
 
@@ -65,7 +66,9 @@ impl<N: Node> Client<N> {
         self.select_among(epoch, self.duties.attesters_with(epoch, |_| true)).await
     }
 
-    /// Like [`Client::select_attesters`], but only for the attesters in these slots whose proofs are still missing.
+    /// Obtains the missing selection proofs of the attesters in `slots`, which determine whether they aggregate. Skips attesters for which
+    /// the signer has no key share, and returns true if no other proof is missing afterwards. [`Client::select_attesters`] does the same
+    /// for a whole epoch.
     ///
     /// # Errors
     /// The node returned no combined selection proofs.
@@ -96,11 +99,11 @@ impl<N: Node> Client<N> {
 
     /// Signs the selection proofs for `duties`, one chunk of an epoch's attesters, and stores the combined proofs as they arrive.
     ///
-    /// The signer may deliver the signatures in several responses. The result has one entry per response: the number of proofs that were
-    /// combined, or the failure.
+    /// The signer may return its signatures in several batches. The result has one entry per batch: how many of its proofs were combined
+    /// with the peers' partial signatures, or the failure.
     ///
-    /// `turn` makes each chunk wait until the previous one has its first signatures. All chunks wait for the peers' signatures
-    /// concurrently.
+    /// All chunks share the mutex `turn`, so that they start signing one after another. A chunk releases it when its first batch is signed,
+    /// so the chunks wait for the peers concurrently.
     async fn select_part(
         &self,
         epoch: Epoch,
@@ -198,8 +201,7 @@ impl<N: Node> Client<N> {
     /// Returns the signer's deadline for sync committee selection proofs. It is the time at which the slot's contributions are due, but at
     /// least a sixth of a slot from now.
     ///
-    /// No contribution is made until the signer has finished with all the proofs. With a later deadline, one slow proof could hold up all
-    /// contributions for longer.
+    /// All contributions wait until every proof is signed or has timed out, so this deadline limits how long one slow proof can delay them.
     fn sync_selection_deadline(&self, slot: Slot) -> std::time::Instant {
         let spec = &self.parts.spec;
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot);

@@ -1,4 +1,5 @@
-//! Sends messages to the signer, with a permit from the ledger if they are slashable, and submits the signatures.
+//! Sends messages to the signer, and submits the signatures. Blocks and attestations first need the slashing protection database's
+//! permission to sign (a *permit*).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,15 +25,17 @@ pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
 /// The validator client's interface to the slashing ledger.
 pub trait Permits: Send + Sync + fmt::Debug {
-    /// Returns a permit, the proof that messages are recorded in the slashing protection database and may be signed. It covers the messages
-    /// in `request` that the database has recorded or can record. Other messages may be left out of the permit without an error.
+    /// Returns the slashing protection database's permission to sign the messages in `request`.
+    ///
+    /// The caller must check which messages the permit covers. It covers only those that the database has recorded, and omitting any other
+    /// message is not an error. Some implementations record new messages in this call, while others only look up existing records.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
     /// Signs messages that the slashing protection database has already recorded. Returns the signatures by validator, omitting messages
     /// that were not signed.
     ///
-    /// This only works if one process holds both the database and the key shares for all of `messages`. That process checks the database
-    /// before it signs, which saves the round trip of calling `permit` first.
+    /// This is a shortcut for when one process holds both the database and the key shares for all of `messages`. That process checks the
+    /// database itself, which saves the round trip of calling `permit`. In any other setup, nothing is signed and the result is empty.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],
@@ -96,7 +99,8 @@ impl<N: Node> Client<N> {
         batches.filter(|batch| ready(!batch.is_empty())).boxed()
     }
 
-    /// Signs the blocks or attestations that the ledger permits, one for each validator. Rejections and failures are logged.
+    /// Signs the blocks or attestations that the slashing protection database allows, one for each validator. Rejections and failures are
+    /// logged.
     pub(crate) async fn sign_permitted(
         &self,
         duty: DutyId,
@@ -165,8 +169,8 @@ impl<N: Node> Client<N> {
     }
 }
 
-/// Submits each batch as soon as it is signed, without waiting for other signers or earlier submissions. `complete` turns a signature into
-/// a signed message. Logs what the node rejects, and returns how many messages it accepted.
+/// Submits each batch of signatures as soon as it arrives, without waiting for later batches or earlier submissions. `complete` turns a
+/// signature into a signed message. Logs each rejected message, and returns the number of accepted ones.
 pub(crate) async fn submit_batches<Name, Item, Submission>(
     slot: Slot,
     batches: Batches<'_, Name>,
@@ -187,7 +191,8 @@ where
     taken
 }
 
-/// Starts the work for each batch as soon as the batch arrives, and returns all results.
+/// Calls `work_on` for each batch of signatures as soon as the batch arrives, and runs the resulting futures concurrently. Returns their
+/// outputs in order of completion.
 pub(crate) async fn for_each_batch<Name, Work: Future>(
     batches: Batches<'_, Name>,
     mut work_on: impl FnMut(Vec<(Name, SignatureBytes)>) -> Work,

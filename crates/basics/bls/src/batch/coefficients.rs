@@ -48,7 +48,7 @@ impl Coefficients {
         (0..count).map(|_| Factor::new(&mut next_digit)).collect()
     }
 
-    /// Returns the next 32 bytes of the stream.
+    /// Returns the next 32 pseudorandom bytes, derived from the seed and a counter.
     fn next_bytes(&mut self) -> [u8; 32] {
         let mut hash = Sha256::new();
         hash.update(LABEL);

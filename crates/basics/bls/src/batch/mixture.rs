@@ -1,27 +1,28 @@
-//! Computes a random linear combination Σ rᵢ·Sᵢ of signatures, called a *mixture*, and checks on the way that all signatures are in the
-//! subgroup.
+//! Computes the sum of signatures, each multiplied by a random factor, for batch verification. This sum is called a *mixture*. Computing it
+//! also checks that all signatures are in the subgroup, with only 18 checks for the whole batch.
 //!
-//! Each factor rᵢ has 18 digits dᵢⱼ in base 13, from −6 to 6. The mixture is built from one sum Wⱼ = Σ dᵢⱼ·Sᵢ per digit position j. These
-//! sums are independent random combinations, and each gets a subgroup check.
+//! Each factor has 18 digits in base 13, each from −6 to 6. For each digit position, the signatures are weighted by their digit at that
+//! position and added up. Each of these 18 independent sums gets a subgroup check, and together they form the mixture.
 //!
-//! A signature's component outside the subgroup has an order of at least 13, the smallest prime factor of the curve's cofactor. So at most
-//! one of a digit's 13 values can hide that component from Wⱼ, whatever the other signatures are. All 18 checks therefore miss a bad
-//! signature with probability at most 13⁻¹⁸ < 2⁻⁶⁶.
+//! A bad signature has a component outside the subgroup. That component's order is at least 13, the smallest prime factor of the curve's
+//! cofactor. So at most one of a digit's 13 values can hide it from a check, whatever the other signatures are. The chance that all 18
+//! checks miss it is at most 13⁻¹⁸, which is below 2⁻⁶⁶.
 
 use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base in which each signature's random factor is written. Each digit of the factor is the signature's weight in one subgroup check.
+/// The number base in which the random scalars for batch verification are written.
 ///
-/// A point outside the subgroup can have a component of order 13, the smallest prime that divides the curve's cofactor. A weight that is a
-/// multiple of 13 cancels that component, and the check misses it. About one weight in 13 is such a multiple, so a larger base would not
-/// help.
+/// Each digit position costs one batched subgroup check, which misses a bad signature with probability at most 1/13. A larger base would
+/// not improve those odds, because 13 is a prime factor of the G2 cofactor. The module docs give the details.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
 
-/// The random factor of one signature, in base 13 with the lowest digit first. Each digit is between −6 and 6.
+/// The random scalar that multiplies one signature in batch verification, so that invalid signatures cannot cancel each other out.
+///
+/// It is stored as 18 signed digits, each from −6 to 6, lowest first. Its value is the sum of `digit[j] * 13^j`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Factor([i8; PLACES]);
 
@@ -29,9 +30,9 @@ impl Factor {
     /// The number of bits in the absolute value of a `Factor`, the random scalar that multiplies one signature of a batch.
     pub(super) const BITS: usize = 66;
 
-    /// Builds one signature's random scalar from 18 base-13 digits, lowest first. `BASE` explains the choice of 13.
+    /// Builds the random scalar that multiplies one signature in batch verification. Calls `next_value` once per digit, lowest digit first.
     ///
-    /// `next_value` must return random values in `0..BASE`. Subtracting 6 (`LARGEST`) turns each value into a digit from −6 to 6.
+    /// `next_value` must return random values in `0..BASE`. Each is shifted down to give a signed digit, centred on zero.
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
@@ -74,8 +75,8 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Returns a weighted sum of `signatures`. Each signature has a random scalar in `factors`, written as 18 base-13 digits. Its weight in
-/// this sum is the digit at position `place`.
+/// Returns the sum of `signatures`, each multiplied by one digit of its random factor: the digit at position `place`. The caller checks
+/// this one sum for subgroup membership, instead of each signature.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

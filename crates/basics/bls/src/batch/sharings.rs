@@ -12,7 +12,7 @@ use crate::lagrange::Lagrange;
 use crate::native::points::{Curve, G1};
 use crate::{GroupPublicKey, PublicKey, SharePublicKey};
 
-/// The public keys of one validator, compressed.
+/// One validator's public key and the public keys of its key shares, as compressed BLS points.
 #[derive(Clone, Debug)]
 pub struct CompressedSharing<'a> {
     /// The validator's public key (the group key).

@@ -55,7 +55,8 @@ impl Signers {
         }
     }
 
-    /// Whether the claims pass one batch check.
+    /// Whether batch verification accepts the signatures in `claims`, each for its claimed signer and message. `seed` determines the
+    /// verifier's random coefficients.
     fn passes_batch_check(&self, claims: &[Claim], seed: [u8; 32]) -> bool {
         let mut verifier = Verifier::new(Some(Coefficients::new(seed)));
         let signatures = G2::to_affine(&claims.iter().map(|claim| claim.signature).collect::<Vec<_>>());
@@ -87,10 +88,12 @@ enum Wrong {
     OtherKey,
     /// Two signatures are corrupted by opposite amounts, so that their plain sum is still valid.
     Pair,
-    /// Three signatures get errors that cancel out.
+    /// Corrupts three signatures so that their errors cancel out. A batch check that only added up the signatures would wrongly accept
+    /// them.
     Triple,
-    /// Adds the point a·P to one signature and −b·P to another. The integers a and b are random, from 1 to 4. These two errors could cancel
-    /// out if the batch check used small weights.
+    /// Adds a·P to one signature and −b·P to another, for an arbitrary curve point P and random integers a and b from 1 to 4. Batch
+    /// verification multiplies each signature by a random coefficient. If those coefficients were small, the two added points could cancel
+    /// out.
     WeightedPair,
 }
 
@@ -157,7 +160,8 @@ fn a_wrong_signature_is_never_accepted() {
     }
 }
 
-/// Shows why the seed must be unpredictable. An attacker who knows the seed can forge a batch, but that batch fails with any other seed.
+/// Shows why the seed for batch verification's random coefficients must be unpredictable. An attacker who knows the seed can craft invalid
+/// signatures that pass as a batch. The same batch fails with any other seed.
 #[test]
 fn errors_cancel_out_only_for_a_known_seed() {
     let signers = Signers::new(3);

@@ -41,7 +41,7 @@ pub(crate) struct Entry {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Verdict {
     pub(crate) holds: bool,
-    /// The number of pairing checks that included the entry's signature.
+    /// How many pairing checks, batched or individual, included this signature. This shows how much work its verification took.
     pub(crate) checks: usize,
 }
 

@@ -25,8 +25,8 @@ use crate::signature::is_identity;
 type Location = (usize, usize);
 
 impl Combination<'_> {
-    /// Finds the invalid partial signatures in each of the `failed` tasks. Then combines the task's valid partial signatures, if there are
-    /// enough.
+    /// Finds the invalid partial signatures in each task that failed verification, and combines the valid ones if they reach the threshold.
+    /// A task holds one validator's partial signatures of one message, and `failed` holds indices into `self.tasks`.
     pub(super) fn search(&mut self, failed: &[usize]) {
         // Verify the partial signatures in one batch per key share. If a batch passes, its signatures count as *good*. If a batch fails,
         // its signatures become *suspects*, although some may be valid.
@@ -74,10 +74,11 @@ impl Combination<'_> {
         }
     }
 
-    /// Groups the untested partial signatures of the batch items in `tasks` by key share.
+    /// Groups the partial signatures that have not been verified yet by the key share that made them. `tasks` holds indices into
+    /// `self.tasks`, where each task is one validator's message with its partial signatures.
     ///
-    /// A group holds at most one signature from each item, but an item may have several signatures from the same share. So the map's key is
-    /// `(share, n)`, where `n` is 0 for an item's first signature from that share, 1 for its second, and so on.
+    /// A task may have several signatures from the same share, and these go into separate groups. The key `(share, 0)` collects each task's
+    /// first signature from that share, `(share, 1)` its second, and so on.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {
@@ -121,7 +122,8 @@ impl Combination<'_> {
         tasks.iter().copied().filter(lacks_quorum).collect()
     }
 
-    /// Verifies all suspect partial signatures of the tasks, and marks each as good or bad.
+    /// Marks each suspect partial signature as good or bad, using pairing checks. A suspect was in a batch that failed verification, so it
+    /// may or may not be valid. `tasks` selects which validators' messages to check, as indices into `self.tasks`.
     fn verify_suspects(&mut self, tasks: &[usize]) {
         let mut locations: Vec<Location> = Vec::new();
         for task_index in tasks {
@@ -144,8 +146,8 @@ impl Combination<'_> {
         }
     }
 
-    /// Combines each task's verified partial signatures, and stores the combined signature if it is valid. It can be invalid only if the
-    /// share keys do not match the group key.
+    /// Combines the verified partial signatures of each batch item whose index is in `tasks`, and stores the combined signature if it is
+    /// valid. It can be invalid only if the public key shares do not match the validator's public key.
     fn combine_good(&mut self, tasks: &[usize]) {
         let mut candidates = self.combine_partials(tasks, PartialStatus::Good);
         // Valid partial signatures always combine to a point in the subgroup, so no subgroup check is needed. But inconsistent share keys

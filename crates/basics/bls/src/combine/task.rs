@@ -16,7 +16,8 @@ pub(super) enum PartialStatus {
     Untested,
     /// The partial signature verifies under its share's key.
     Good,
-    /// The partial signature is in the subgroup, but was part of a batch that failed verification.
+    /// The partial signature may or may not be valid: it was verified in a batch with others, and the batch failed. It has already passed
+    /// the BLS subgroup check.
     Suspect,
     /// The partial signature is invalid.
     Bad,
@@ -27,7 +28,7 @@ pub(super) struct Task<'a> {
     /// The signed message, as the index that `Verifier::message` returned for it.
     pub(super) message: usize,
     pub(super) partials: &'a [PartialSignature],
-    /// The status of each entry of `partials`.
+    /// The verification status of each partial signature, in the same order as `partials`.
     pub(super) statuses: Vec<PartialStatus>,
     pub(super) checks: usize,
     shares: &'a [SharePublicKey],
@@ -57,19 +58,24 @@ impl<'a> Task<'a> {
         self.shares_where(|other| other == status)
     }
 
-    /// Interpolates the validator's signature. Each quorum member must have a partial signature whose status is `status`.
+    /// Combines the partial signatures of the `threshold` key shares in `quorum` into the validator's signature, by Lagrange interpolation.
+    ///
+    /// A share may have several partial signatures, so `status` selects which to use: the first with that verification status. Panics if a
+    /// share has none.
     pub(super) fn interpolate(&self, quorum: &Quorum, status: PartialStatus) -> blst_p2 {
         quorum.lagrange.interpolate::<G2>(&self.points(&quorum.shares, status))
     }
 
-    /// Returns the verifier's entry for the partial signature at index `partial`, or `None` if its share has no public key.
+    /// Returns what is needed to verify the partial signature at index `partial`: its key share's public key, the message and the
+    /// signature. `None` if that public key is unknown.
     pub(super) fn entry(&self, partial: usize) -> Option<Entry> {
         let signature = &self.partials[partial];
         let key = share_key(self.shares, signature.share())?.0.0;
         Some(Entry { key, message: self.message, signature: *signature.point() })
     }
 
-    /// Returns the indices of the partial signatures that are in the subgroup, but were part of a batch that failed verification.
+    /// Returns the indices in `partials` of the signatures that may or may not be valid, because they were verified in a batch that failed.
+    /// They have already passed the BLS subgroup check.
     pub(super) fn suspects(&self) -> Vec<usize> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }

@@ -175,14 +175,17 @@ impl Curve for G2 {
     }
 }
 
-/// Divides a point P of the subgroup by 3. This takes a third of the time of a general multiplication. In a cluster of four, 3 is the only
-/// denominator that interpolation has to divide by.
+/// Divides a point P of the subgroup by 3, in a third of the time of a general multiplication. This speeds up clusters of four nodes: with
+/// share numbers 1 to 4, Lagrange interpolation only ever has to divide by 3.
 ///
-/// The endomorphism ψ cheaply multiplies a point by the curve's parameter, which is −z (see [`Z`]).
+/// The result is (ψ² + ψ³)(k·P), where k = (z + 1)/3 has only 63 bits. The endomorphism ψ cheaply multiplies a point by the curve's
+/// parameter, −z (see [`Z`]).
 ///
-/// 1. ψ² multiplies by z², and ψ³ by −z³. So ψ² + ψ³ multiplies by z² − z³.
+/// Proof:
+///
+/// 1. ψ² + ψ³ multiplies by z² − z³.
 /// 2. The group order is r = z⁴ − z² + 1. So (z + 1)·(z² − z³) = 1 − r, which is 1 modulo r.
-/// 3. So ψ² + ψ³ divides by z + 1. The integer k = (z + 1)/3 has only 63 bits, and (ψ² + ψ³)(k·P) = P/3.
+/// 3. So ψ² + ψ³ divides by z + 1, which turns k·P into P/3.
 fn divide_by_three(point: &blst_p2) -> blst_p2 {
     let multiple = multiply_by_addition_chain(point);
     // `multiple` is k·P. Apply ψ² + ψ³ to it, in the form ψ²·(ψ + 1).
@@ -238,8 +241,9 @@ pub(crate) fn public_point(secret: &blst_scalar) -> blst_p1 {
     out
 }
 
-/// Multiplies a hashed message by a secret, in constant time. The result is the signature. Unlike [`Curve::multiply`], blst normalises
-/// it, so that its coordinates reveal nothing about the secret.
+/// Returns the signature: the hashed message multiplied by the secret, in constant time.
+///
+/// blst normalises the result's projective coordinates, so that they reveal nothing about the secret. [`Curve::multiply`] does not do this.
 pub(crate) fn signature_point(message: &blst_p2_affine, secret: &blst_scalar) -> blst_p2 {
     let mut out = blst_p2::default();
     // SAFETY: reads one point and one scalar, writes another point.

@@ -10,10 +10,11 @@ use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1_affine, blst_scalar};
 use super::Scalar;
 use super::points::{Curve, G1, Z, generator};
 
-/// The number of digit positions (*places*) in each half of a factor. A half has 128 bits, and a carry needs one more place.
+/// The number of digits in a scalar's windowed non-adjacent form (wNAF). Scalars have at most 128 bits here, because longer ones are split
+/// in two. Each bit needs one digit, and a final carry needs one more.
 const PLACES: usize = 129;
-/// How many sums are computed in one chunk. Each chunk precomputes tables for its points, and these tables should fit in the processor's
-/// cache.
+/// How many multi-scalar multiplications (sums of factor·point terms) are computed in one chunk. A chunk precomputes a table of multiples
+/// for each of its points, and these tables should fit in the processor's cache.
 const SUMS_PER_CHUNK: usize = 32;
 
 /// A factor in windowed non-adjacent form (wNAF), with the lowest digit first.
@@ -165,7 +166,8 @@ fn halves(factor: &blst_scalar) -> [u128; 2] {
     [low, high]
 }
 
-/// Returns the given points, and a second list with each point multiplied by z². z is the absolute value of the curve parameter.
+/// Returns the given points, and a second list with each point multiplied by z², where z is the absolute value of the BLS12-381 parameter
+/// (`Z`). Scalars are split into `low + high·z²`, so `low` multiplies a point in the first list, and `high` its counterpart in the second.
 fn with_z_squared(points: Vec<blst_p1_affine>) -> [Vec<blst_p1_affine>; 2] {
     // Multiplying by z² maps (x, y) to (β·x, −y) for a constant β. Compute β from the generator G: β = x(z²·G) / x(G).
     static BETA: LazyLock<blst_fp> = LazyLock::new(|| {

@@ -79,15 +79,15 @@ pub struct BuilderExitRequest {
 )]
 #[ssz(progressive_container)]
 pub struct ExecutionRequests {
-    /// Deposits.
+    /// The validator deposits made to the deposit contract in this payload (EIP-6110).
     pub deposits: ProgressiveList<DepositRequest>,
     /// Withdrawals and exits.
     pub withdrawals: ProgressiveList<WithdrawalRequest>,
-    /// Consolidations.
+    /// Requests to merge one validator's balance into another, or to switch a validator to compounding withdrawal credentials (EIP-7251).
     pub consolidations: ProgressiveList<ConsolidationRequest>,
     /// Builder deposit requests.
     pub builder_deposits: ProgressiveList<BuilderDepositRequest>,
-    /// Builder exit requests.
+    /// Requests to exit a builder that is registered on the beacon chain (EIP-8282).
     pub builder_exits: ProgressiveList<BuilderExitRequest>,
 }
 
@@ -213,7 +213,7 @@ pub struct ExecutionPayload {
 )]
 #[ssz(progressive_container)]
 pub struct ExecutionPayloadEnvelope {
-    /// The payload.
+    /// The execution block, with its transactions, that the beacon block's bid committed to.
     pub payload: ExecutionPayload,
     /// The payload's requests to the beacon chain.
     pub execution_requests: ExecutionRequests,
@@ -247,19 +247,20 @@ impl ExecutionPayloadEnvelope {
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedExecutionPayloadEnvelope {
-    /// The envelope.
+    /// The data that `signature` covers: the execution payload, with its builder's index and its beacon block's root.
     pub message: ExecutionPayloadEnvelope,
     /// The signature over the envelope, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's epoch. The proposer
     /// signs if it built the payload itself.
     pub signature: SignatureBytes,
 }
 
-/// A signed envelope with its blobs, for a beacon node that did not produce the block.
+/// A signed execution payload with its blobs and their KZG proofs. Used to publish the payload through a beacon node that did not build it,
+/// and so does not have the blobs.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedExecutionPayloadEnvelopeContents {
-    /// The envelope.
+    /// The execution payload that `blobs` belong to, signed by whoever built it.
     pub signed_execution_payload_envelope: SignedExecutionPayloadEnvelope,
     /// A proof for each cell of each blob.
     pub kzg_proofs: CellProofs,

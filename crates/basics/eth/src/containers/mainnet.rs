@@ -10,13 +10,13 @@ pub mod preset {
     pub const COMMITTEES_PER_SLOT: usize = 64;
     /// The maximum number of attesters per slot: `MAX_VALIDATORS_PER_COMMITTEE` for each committee.
     pub const VALIDATORS_PER_SLOT: usize = 2048 * COMMITTEES_PER_SLOT;
-    /// `SYNC_COMMITTEE_SIZE`.
+    /// The number of validators in a sync committee (`SYNC_COMMITTEE_SIZE` in the consensus specs).
     pub const SYNC_COMMITTEE_SIZE: usize = 512;
     /// `SYNC_COMMITTEE_SIZE` divided by `SYNC_COMMITTEE_SUBNET_COUNT`.
     pub const SYNC_SUBCOMMITTEE_SIZE: usize = SYNC_COMMITTEE_SIZE / 4;
     /// `PTC_SIZE`: the number of members of the payload timeliness committee.
     pub const PTC_SIZE: usize = 512;
-    /// `MAX_WITHDRAWALS_PER_PAYLOAD`.
+    /// The maximum number of withdrawals in one execution payload (`MAX_WITHDRAWALS_PER_PAYLOAD` in the consensus specs).
     pub const WITHDRAWALS_PER_PAYLOAD: usize = 16;
 }
 

@@ -42,7 +42,7 @@ pub struct ProposerSlashing {
 pub struct Deposit {
     /// The Merkle branch in the deposit contract's tree, followed by the number of leaves.
     pub proof: Vector<Root, 33>,
-    /// The deposit.
+    /// What was submitted to the deposit contract: the validator's public key, withdrawal credentials, amount and signature.
     pub data: DepositData,
 }
 
@@ -113,7 +113,7 @@ pub struct DepositRequest {
 pub struct WithdrawalRequest {
     /// The execution address that sent the request.
     pub source_address: Address,
-    /// The validator.
+    /// The public key of the validator to withdraw from or exit.
     pub validator_pubkey: PublicKeyBytes,
     /// The amount to withdraw, in Gwei. Zero requests a full exit.
     #[serde(with = "quoted_u64")]
@@ -127,7 +127,7 @@ pub struct WithdrawalRequest {
 pub struct ConsolidationRequest {
     /// The execution address that sent the request.
     pub source_address: Address,
-    /// The validator that exits.
+    /// The validator whose balance moves to the target validator. The consolidation makes this source validator exit.
     pub source_pubkey: PublicKeyBytes,
     /// The validator that receives the source validator's balance.
     pub target_pubkey: PublicKeyBytes,

@@ -14,7 +14,7 @@ use crate::{Address, Container, DecodeError, Fork, Preset, Root};
 /// [`Proposal::is_blinded_form_of`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EnvelopeSummary {
-    /// Root of the envelope.
+    /// The hash tree root of the `ExecutionPayloadEnvelope`. The proposer signs this root separately from the block.
     pub root: Root,
     /// The address that receives the payload's fees.
     pub fee_recipient: Address,
@@ -64,12 +64,12 @@ impl Proposal {
         blinded.ok()
     }
 
-    /// Decodes a blinded block whose payload is held by the cluster node that blinded it. Takes the outputs of [`Proposal::to_ssz`] and
-    /// [`Proposal::envelope_summary`].
+    /// Decodes a locally built block that a cluster node sent without its execution payload. That node keeps ("holds") the payload. `ssz`
+    /// and `summary` are the outputs of [`Proposal::to_ssz`] and [`Proposal::envelope_summary`].
     ///
     /// # Errors
-    /// The bytes are invalid, the payload is a builder's, or `summary` does not match the fork. `summary` must be `Some` from Gloas on, and
-    /// `None` before.
+    /// The bytes are invalid, a Gloas block commits to an external builder's payload, or `summary` does not match the fork. `summary` must
+    /// be `Some` from Gloas on, and `None` before.
     pub fn from_held_ssz(
         preset: Preset,
         fork: Fork,
@@ -115,21 +115,24 @@ impl Proposal {
             .filter(|whole| self.is_blinded_form_of(whole))
     }
 
-    /// Whether the block is blinded and its payload is held by the node that built it, rather than by a builder.
+    /// True if a cluster node built this block locally, blinded it, and kept the payload and blobs itself. False for a full block, and for
+    /// a blinded block from an external builder.
     pub fn is_payload_held(&self) -> bool {
         self.is_payload_held
     }
 
-    /// Returns a summary of the block's self-built payload envelope (Gloas). This also works for a blinded block, whose envelope stays with
-    /// the cluster node that blinded it.
+    /// Returns the root and fee recipient of the block's self-built payload envelope (Gloas), and whether the payload is empty. These are
+    /// still known after `blind` has removed the envelope.
+    ///
+    /// Returns `None` if the proposal has no self-built envelope, for example before Gloas.
     pub fn envelope_summary(&self) -> Option<EnvelopeSummary> {
         let fee_recipient = self.fee_recipient();
         let is_empty = self.is_payload_empty();
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Returns true if `self` is the result of calling `blind`, and `whole` is the same block with its payload. Always false if a builder
-    /// holds the payload.
+    /// Returns true if `self` is a locally built block whose payload was removed by `Proposal::blind`, and `whole` is the same block with
+    /// its payload. Always false for a block from an external builder.
     ///
     /// From Gloas on, the two must also agree on the payload envelope's root, its fee recipient, and whether it has transactions.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {

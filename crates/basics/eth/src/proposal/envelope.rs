@@ -19,11 +19,12 @@ use libssz::DecodeError as SszError;
 
 use crate::{DecodeError, SignatureBytes};
 
-/// Size of an offset in bytes.
+/// The size of an SSZ offset, in bytes.
 const OFFSET: usize = 4;
 /// The number of bytes that signing adds: 4 for the block's offset, and 96 for the signature.
 const SIGNED: u32 = 100;
-/// The position of the block within SSZ-encoded block contents, which start with three offsets.
+/// The byte position at which the block starts in an SSZ-encoded `BlockContents` before Gloas. It follows three 4-byte offsets, for the
+/// block, the KZG proofs and the blobs.
 pub(super) const CONTENTS: u32 = 12;
 
 /// Adds the signature to the SSZ of a valid proposal.

@@ -45,7 +45,7 @@ pub struct PayloadSignature {
     pub slot: Slot,
     /// The root of the payload envelope, which is the signed object.
     pub root: Root,
-    /// The signature.
+    /// The signature over the payload envelope identified by `root`.
     pub signature: SignatureBytes,
 }
 
@@ -133,7 +133,7 @@ impl OwnPayload {
         }
     }
 
-    /// The fork.
+    /// Returns the fork whose format the payload is encoded in.
     pub fn fork(&self) -> Fork {
         self.fork
     }
@@ -180,12 +180,12 @@ impl OwnPayload {
 }
 
 impl SignedOwnPayload {
-    /// The payload.
+    /// Returns the self-built execution payload, without its signature.
     pub fn payload(&self) -> &OwnPayload {
         &self.payload
     }
 
-    /// The signature.
+    /// Returns the proposer's signature over the payload envelope.
     pub fn signature(&self) -> SignatureBytes {
         self.signature
     }
@@ -203,7 +203,8 @@ impl SignedOwnPayload {
         SignedExecutionPayloadEnvelope { message: self.payload.envelope(), signature: self.signature }
     }
 
-    /// Encodes the payload as Beacon API JSON, using the same container as `to_ssz`.
+    /// Encodes the payload as Beacon API JSON: a `SignedExecutionPayloadEnvelopeContents`, or a `SignedExecutionPayloadEnvelope` if the
+    /// blobs are not included.
     pub fn to_json(&self) -> Vec<u8> {
         if !self.payload.has_blobs {
             return serde_json::to_vec(&self.alone()).expect("containers are writable");
@@ -229,7 +230,8 @@ pub(super) fn without_blobs(contents: &[u8]) -> Vec<u8> {
     short
 }
 
-/// The envelope, proofs and blobs that follow the block in Gloas block contents. The offsets are relative to the start of the contents.
+/// The bytes that follow the block in an SSZ-encoded Gloas `BlockContents`: the payload envelope, the KZG proofs and the blobs. `offsets`
+/// says where each of the three starts, counted from the start of the whole encoding and not of `bytes`.
 struct Beside<'a> {
     offsets: [u32; 3],
     bytes: &'a [u8],

@@ -10,7 +10,7 @@ use crate::{Epoch, Fork};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key} is {reported}, but the chain has {known}")]
 pub struct Difference {
-    /// The name of the value in the Beacon API.
+    /// The Beacon API name of the chain parameter that differs.
     pub key: String,
     /// The value that this node expects, according to its own chain configuration.
     pub known: String,

@@ -8,24 +8,29 @@ use crate::{Epoch, FAR_FUTURE_EPOCH};
 /// The maximum number of scheduled forks that are remembered per beacon node. A real beacon node schedules only a few per year.
 const ANNOUNCEMENTS: usize = 16;
 
-/// A chain's known constants and forks, either built in or stored on disk. No beacon node can change the constants, or the forks up to the
-/// epoch `settled`.
+/// A chain's constants and fork schedule as this node knows them, either built in or stored on disk.
+///
+/// Beacon nodes can update the fork schedule only after the latest known finalized epoch, `settled`. A beacon node's configuration is
+/// rejected if it has other constants, or other forks up to that epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownChain {
-    /// The configuration that the node followed most recently. Its forks after `settled` may still be postponed or cancelled.
+    /// The chain configuration that this node used most recently. Forks scheduled after the finalized epoch `self.settled` may still be
+    /// postponed or cancelled.
     pub spec: Spec,
-    /// Forks up to this epoch are permanent: no beacon node can add, move or remove one.
+    /// A finalized epoch. Forks up to this epoch are permanent: no beacon node's configuration can add, move or remove one.
     ///
-    /// This epoch advances with finality, not with the clock. An outdated beacon node may report a fork only after an upgrade, when the
-    /// fork's epoch has already passed. This node must still be able to learn that fork.
+    /// The current epoch would not work as this limit. A beacon node that is upgraded late first reports a fork after the fork has
+    /// activated, and this node must still accept that fork.
     pub settled: Epoch,
-    /// The forks that each main beacon node has scheduled, oldest first. Beacon nodes configured as backups (fallbacks and spares) are not
-    /// included. Covers only forks after the epoch `settled`, which may still change.
+    /// The forks that each main (non-backup) beacon node has scheduled, oldest first. Covers only forks that are not final yet: those after
+    /// the finalized epoch `self.settled`.
     pub announcements: Vec<Announcement>,
 }
 
-/// A record that a main (not fallback or spare) beacon node has scheduled a fork. If a beacon node's current schedule omits a fork, these
-/// records show whether it cancelled the fork or never knew of it.
+/// Records that a beacon node has scheduled a fork. Records are kept only for this node's main beacon nodes, not for its backups.
+///
+/// If a beacon node's schedule later omits the fork, the record shows that the fork was cancelled. Otherwise that would look the same as a
+/// beacon node that never knew of the fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The beacon node's URL, with any secrets removed.
@@ -59,11 +64,11 @@ impl KnownChain {
         KnownChain { spec, settled, announcements: Vec::new() }
     }
 
-    /// Records which forks each main (not fallback or spare) beacon node has scheduled, and which it has since cancelled or rescheduled.
-    /// Returns true if anything changed.
+    /// Records which forks each beacon node has scheduled, and which it has since cancelled or rescheduled. Returns true if anything
+    /// changed.
     ///
-    /// `main[i]` is the configuration reported by the beacon node `names[i]`, or `None` if it did not respond. Both slices are in order of
-    /// preference.
+    /// `names` lists this node's beacon nodes in order of preference, excluding those configured as backups. `main[i]` is the configuration
+    /// reported by `names[i]`, or `None` if it did not respond.
     pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
         let mut received = Vec::new();
         for (name, reported) in names.iter().zip(main) {
@@ -83,12 +88,14 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses the chain configuration to follow. `names` and `main` hold the main beacon nodes' names and configurations in order of
-    /// preference, with `None` for one that did not respond. Their fork schedules must be [recorded](Self::record_forks) first.
+    /// Chooses which beacon node's chain configuration to use in the current epoch, `present`. Returns `None` if no usable configuration
+    /// matches this chain.
     ///
-    /// Beacon nodes that still list a cancelled or rescheduled fork are ignored. [`KnownChain::follow_at_start`] chooses among the rest,
-    /// and prefers the newest schedule of future forks. Returns `None` if none of the rest has reported a configuration that matches this
-    /// chain.
+    /// `names` lists the main beacon nodes (not the backups) in order of preference. `main[i]` is the configuration from `names[i]`, or
+    /// `None` if it did not respond.
+    ///
+    /// Configurations that still list a cancelled or rescheduled fork are ignored. Call [`record_forks`](Self::record_forks) first, because
+    /// it detects those forks. Among the rest, [`KnownChain::follow_at_start`] prefers the newest fork schedule.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -96,11 +103,10 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// Whether `spec` still schedules a fork that this node's beacon nodes have since cancelled or rescheduled. `names` lists the main (not
-    /// fallback or spare) beacon nodes in order of preference.
+    /// Whether the chain configuration `spec` still lists a fork that has been cancelled or rescheduled.
     ///
-    /// The change must come from the first of them, or from a majority. Any other beacon node that drops a fork on its own may just have
-    /// been downgraded.
+    /// `names` lists this node's main beacon nodes, the preferred one first. A cancellation or new date counts only if it comes from the
+    /// preferred beacon node or from a majority. Any other beacon node that drops a fork may just have been downgraded.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -127,11 +133,12 @@ impl KnownChain {
     /// Chooses the chain configuration to use in the current epoch, `present`. `main` holds the configurations of the beacon nodes that are
     /// trusted to announce forks, in order of preference, with `None` for one that did not respond.
     ///
-    /// Configurations that conflict with this chain's constants or finalized forks are ignored (see `admit`). Returns `None` if none is
-    /// left.
+    /// A configuration is valid if it has this chain's constants and finalized forks (see `admit`). Returns `None` if none is valid.
+    /// Otherwise, the forks are chosen as follows:
     ///
-    /// Forks up to `present` stay as stored if any remaining configuration agrees with them. Otherwise they come from the first remaining
-    /// one. For future forks, a schedule that adds a fork wins over one that omits it, because beacon nodes are upgraded one at a time.
+    /// - Forks up to `present`: those in `self.spec` are kept if any valid configuration agrees with them. If none does, they come from the
+    ///   first valid configuration.
+    /// - Future forks: a schedule that adds a fork wins over one that omits it, because beacon nodes are upgraded one at a time.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
         let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
@@ -147,10 +154,11 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Chooses the chain configuration to use at startup, when the fork schedule stored in `self.spec` may be missing a fork.
+    /// Chooses the chain configuration to use at startup. `main` holds the beacon nodes' configurations, the preferred one first.
     ///
-    /// `follow` keeps the stored past forks as long as any beacon node agrees with them, even an outdated one. So this method first adopts
-    /// the first beacon node's schedule, if it only adds a fork that this release knows. It then calls `follow`.
+    /// The stored configuration may be missing a fork that has already activated. If the preferred beacon node only adds a fork that this
+    /// release knows, its schedule is adopted, even if other beacon nodes still report the old one. In all other respects, this works like
+    /// `KnownChain::follow`.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -164,8 +172,8 @@ impl KnownChain {
         }
     }
 
-    /// Advances `self.settled` to the `finalized` epoch, but not beyond the current epoch, `present`. Beacon nodes can then no longer
-    /// change the forks up to that epoch.
+    /// Makes the fork schedule permanent up to the `finalized` epoch, but not beyond the current epoch, `present`. That limit is stored in
+    /// `self.settled`. A beacon node that reports different forks up to it is rejected from then on.
     ///
     /// Stops before the epoch of any fork that this release does not know, so that a later release can still learn that fork from the
     /// beacon nodes.
@@ -175,7 +183,8 @@ impl KnownChain {
     }
 }
 
-/// Returns `reported` with its forks, and the due times that depend on them, replaced by those of `known`.
+/// Returns a copy of `reported` with the fork schedule of `known`. The in-slot deadlines that Gloas introduces, such as `payload_due_bps`,
+/// also come from `known`.
 fn with_forks_of(known: &Spec, reported: &Spec) -> Spec {
     Spec {
         forks: known.forks.clone(),

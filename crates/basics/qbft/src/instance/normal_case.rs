@@ -22,8 +22,8 @@ impl Instance {
 
     /// Handles a justified PRE_PREPARE from the leader (IBFT paper, algorithm 2, lines 1–2).
     ///
-    /// A proposal for the current round extends that round, to leave time for voting: its deadline moves twice as far from the timer's
-    /// start. A proposal for a later round moves this node to that round, with the normal deadline.
+    /// A proposal for the current round doubles that round's timeout, to leave time for voting. For example, a round that would end 3 s
+    /// after the duty is due then ends after 6 s. A proposal for a later round moves this node to that round, with the normal deadline.
     ///
     /// This also asks the caller to validate the value, once per value. The PREPARE waits for the result.
     pub(super) fn upon_justified_pre_prepare(&mut self, out: &mut Vec<Output>) -> bool {
@@ -47,8 +47,11 @@ impl Instance {
 
     /// Starts round 1 without a leader: broadcasts one PREPARE for this node's own value, once that value has passed validation.
     ///
-    /// This is safe, because it is equivalent to a leader proposing a different value to each node, which QBFT tolerates. Later rounds need
-    /// a leader's proposal. Only its justification proves that no earlier round has decided another value.
+    /// Nodes may then PREPARE different values. That is safe, because a Byzantine leader can cause the same situation, and QBFT tolerates
+    /// it.
+    ///
+    /// Later rounds must wait for a leader's proposal. The ROUND_CHANGEs attached to that proposal prove that no earlier round has decided
+    /// another value.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
         if self.round != round {

@@ -13,9 +13,11 @@ impl Instance {
         Some(self.wishes[usize::from(self.me.0)]).filter(|wish| *wish > self.round && !self.decided)
     }
 
-    /// Handles a request to skip ahead to `round`. This node's own request is sent to the peers. A peer's request is recorded.
+    /// Handles a request by the node `from` to move to `round` without waiting for the round timer.
     ///
-    /// If the instance has already decided, the peer is sent the proof of the decision instead, as after a ROUND_CHANGE.
+    /// - If `from` is this node, the request is sent to the peers.
+    /// - If `from` is a peer, the request counts towards the quorum that a skip needs. If the instance has already decided, the peer is
+    ///   sent the proof of the decision instead.
     pub(super) fn receive_skip(&mut self, from: PeerIndex, round: Round, out: &mut Vec<Output>) {
         if !self.config.has(from) {
             return;
@@ -36,14 +38,16 @@ impl Instance {
         *wish = round.max(*wish);
     }
 
-    /// Joins a skip request once f + 1 nodes, and so at least one honest node, have requested a later round.
+    /// Sends this node's own request to skip to a later round, once f + 1 nodes have asked for that round. At least one of them is honest.
     ///
-    /// So if one honest node sees a quorum of skip requests, all honest nodes see one a round trip later.
+    /// This keeps honest nodes together. Any quorum of requests includes f + 1 honest ones, which make every honest node ask too. So if one
+    /// honest node sees a quorum, all see one a round trip later.
     pub(super) fn upon_wishes_of_others(&mut self, out: &mut Vec<Output>) -> bool {
         self.wished_by(self.config.faults() + 1).is_some_and(|round| self.request_skip(round, out))
     }
 
-    /// Moves to a later round once a quorum has requested a skip to it. Resets the timer, and broadcasts a ROUND_CHANGE.
+    /// Moves to a later round before the timer expires, once a quorum has asked to skip to that round. This is an extension to QBFT. As
+    /// after a timeout, the node resets the timer and broadcasts a ROUND_CHANGE.
     pub(super) fn upon_quorum_of_wishes(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(round) = self.wished_by(self.config.quorum()) else {
             return false;
@@ -63,7 +67,10 @@ impl Instance {
         }
     }
 
-    /// Sends a SKIP, unless this node has already entered or requested `round` or a later one. Returns true if it was sent.
+    /// Asks the peers to move to `round` without waiting for the timer, by sending a SKIP message (an extension to QBFT). Returns true if
+    /// it was sent.
+    ///
+    /// Sends nothing if this node has already reached `round`, or has already asked to skip at least that far.
     fn request_skip(&mut self, round: Round, out: &mut Vec<Output>) -> bool {
         let is_new = round > self.wish().unwrap_or(self.round);
         if is_new {

@@ -19,7 +19,7 @@ pub struct DefinitionOptions {
     pub enrs: Vec<Enr>,
     /// The operators' wallets, which must sign the definition: one for each operator, or none.
     pub wallets: Vec<Address>,
-    /// The creator's wallet, which must sign too.
+    /// The wallet address of the person who creates the cluster definition. If set, this wallet must sign the definition.
     pub creator: Option<Address>,
 }
 

@@ -53,7 +53,7 @@ pub struct Endpoint {
     pub tcp: u16,
 }
 
-/// The validators' secret keys.
+/// Where a new cluster's validator secret keys come from: either they are generated, or existing keys are supplied.
 #[derive(Debug)]
 pub enum Secrets {
     /// Generate this many new keys, and sign deposits to activate them.

@@ -14,7 +14,7 @@ pub fn utc_time(unix_seconds: u64) -> String {
     format!("{date} {time} UTC")
 }
 
-/// Splits Unix seconds into a date and a formatted time of day. Later times are clamped to the end of the year 9999.
+/// Splits Unix seconds into a UTC date and an `HH:MM:SS` time of day. A time after the year 9999 is clamped to the end of that year.
 fn date_and_time(unix_seconds: u64) -> (time::Date, String) {
     let seconds = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
     let at = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);

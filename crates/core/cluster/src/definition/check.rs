@@ -6,7 +6,7 @@ use crate::{Error, FormatVersion};
 
 /// The key generation algorithms that a definition may specify.
 const KEY_ALGORITHMS: [&str; 3] = ["default", "frost", "pedersen"];
-/// The only consensus protocol.
+/// The only consensus protocol that a cluster definition may name. A definition may also leave that field empty.
 const CONSENSUS_PROTOCOL: &str = "qbft";
 
 /// One check of a definition. Wallets' signatures are checked by [`Definition::check_signatures`].
@@ -16,13 +16,14 @@ pub enum DefinitionCheck {
     Hashes,
     /// Every operator has a valid ENR with a distinct key.
     Operators,
-    /// The threshold is high enough to prevent two conflicting signatures.
+    /// Checks that the signing threshold is safe, and at most the number of nodes. It is safe if any two groups of `threshold` nodes share
+    /// an honest node, which will not sign two conflicting messages.
     Threshold,
     /// Every validator has a fee recipient and a withdrawal address, and none is mistyped.
     Addresses,
     /// The deposits are enough to activate a validator.
     Deposits,
-    /// The key generation algorithm and the consensus protocol are known.
+    /// Checks that Phalanx supports the key generation algorithm and the consensus protocol that the definition names.
     Algorithms,
 }
 

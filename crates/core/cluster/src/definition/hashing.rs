@@ -14,7 +14,8 @@ pub(crate) const MAX_OPERATORS: usize = 256;
 pub(crate) const MAX_VALIDATORS: usize = 65_536;
 /// The maximum number of deposits per validator.
 pub(crate) const MAX_DEPOSITS: usize = 256;
-/// The maximum number of 65-byte signatures from one smart-contract wallet (v1.11).
+/// The maximum number of 65-byte signatures in one signature field of a cluster definition, from file format v1.11 on. A smart-contract
+/// wallet with several owners can need more than one.
 const MAX_WALLET_SIGNATURES: usize = 32;
 const ADDRESS_LENGTH: usize = 20;
 
@@ -23,12 +24,13 @@ const ADDRESS_LENGTH: usize = 20;
 enum Scope {
     /// The configuration that operators sign: all fields except ENRs and signatures, which the operators add later, one by one.
     Config,
-    /// All fields, including ENRs and signatures.
+    /// The hash covers all fields of the cluster definition, including ENRs and signatures.
     Whole,
 }
 
 impl Definition {
-    /// Recomputes and stores both hashes.
+    /// Recomputes and stores `config_hash`, which covers the settings that operators sign, and `definition_hash`, which covers the whole
+    /// definition.
     ///
     /// # Errors
     /// A field does not fit the format: see [`Definition::compute_definition_hash`].
@@ -119,7 +121,8 @@ impl Definition {
         walker.merkleize(start);
     }
 
-    /// Hashes the fields of a v1.3 or v1.4 definition. Lengths are mixed in, and absent addresses and signatures add no chunk.
+    /// Adds the fields of a definition in file format v1.3 or v1.4 to the SSZ hash tree in `walker`. Each list is hashed together with its
+    /// length, as usual in SSZ. An absent address or signature is skipped, whereas v1.5 hashes it as zeros.
     fn put_v1_3(
         &self,
         addresses: &ValidatorAddresses,

@@ -48,10 +48,11 @@ impl Definition {
         }
     }
 
-    /// Returns the wallet signatures that this definition requires, the operators' first.
+    /// Returns the wallet signatures that this definition requires, whether or not they are present. Those of the operators come before the
+    /// creator's.
     ///
-    /// Either all operators sign or none do, as in a cluster created on one machine. The creator's signature may be missing only if no
-    /// operator signs.
+    /// If any operator signs, all operators and the creator must sign. It is also valid for no operator to sign, for example if the cluster
+    /// was created on one machine. The creator's signature is then optional, unless the definition has a creator address.
     pub fn wallet_claims(&self) -> Vec<WalletClaim<'_>> {
         let operators_sign = self.operators.iter().any(|operator| !operator.is_unsigned());
         let creator_signs =
@@ -103,10 +104,11 @@ impl Definition {
         signed.into_iter().map(|(what, _)| what).collect()
     }
 
-    /// Adds any missing signatures from another copy of the same definition, and returns which ones were added.
+    /// Takes over wallet signatures from another copy of the same definition, and returns which ones it took. The definition hash changes,
+    /// as with [`Definition::sign`].
     ///
-    /// An existing signature is replaced only if it does not verify against the wallet's key and the copy's does. A smart-contract wallet's
-    /// signature, for example, cannot be verified that way. The definition hash changes, as with [`Definition::sign`].
+    /// A missing signature is always filled in. An existing one is replaced only if it fails verification and the copy's passes. A
+    /// smart-contract wallet's signature cannot be verified offline, so it never replaces an existing one.
     ///
     /// # Errors
     /// [`Error::OtherDefinition`]: the copy differs in more than signatures. This definition is left unchanged.

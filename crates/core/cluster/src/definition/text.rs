@@ -1,7 +1,7 @@
-//! The definition's JSON. The fields are in the order of the file; an absent field and `null` both mean empty.
+//! The JSON form of a cluster definition. The fields are in the order of the file; an absent field and `null` both mean empty.
 //!
-//! Reads only the fields that the file's version has. The version's hashes cover no others, so operators have not agreed
-//! on them.
+//! A field is ignored if the file's format version does not define it. The definition's hashes do not cover such a field, so the operators
+//! have not agreed on it.
 
 use serde::{Deserialize, Serialize};
 

@@ -14,10 +14,10 @@ const KEYS_PER_BATCH: usize = 512;
 /// The number of builder registrations whose signatures are verified in one batch.
 const REGISTRATIONS_PER_BATCH: usize = 256;
 
-/// Threads and randomness for the batched checks.
+/// The worker threads and random seed for verifying a cluster lock's public keys and builder registrations in batches.
 #[derive(Clone, Copy)]
 pub struct BatchContext<'a> {
-    /// Runs the checks in parallel.
+    /// The thread pool on which the cluster lock's keys and signatures are verified.
     pub workers: &'a dyn Workers,
     /// The seed for batch verification: cryptographically random bytes, generated after the lock was read. An attacker who can predict the
     /// seed can craft an invalid lock that passes. With a random seed, an invalid lock passes with a probability of 1 in 2⁶⁴.
@@ -25,7 +25,10 @@ pub struct BatchContext<'a> {
 }
 
 impl Lock {
-    /// The keys of all validators, if they pass [`Check::Shares`](super::Check::Shares).
+    /// Decodes each validator's public key and the public keys of its key shares.
+    ///
+    /// Returns `None` if the cluster lock fails [`Check::Shares`](super::Check::Shares). That check requires valid, distinct keys, one
+    /// share per operator, and shares that combine to the validator's key.
     pub(super) fn valid_keys(&self, context: &BatchContext<'_>) -> Option<Vec<ValidatorKeys>> {
         let nodes = self.definition.operators.len();
         if self.validators.iter().any(|validator| validator.shares.len() != nodes) {
@@ -49,7 +52,8 @@ impl Lock {
         Some(keys)
     }
 
-    /// The number of validators, counted from the first, whose builder registrations are valid.
+    /// Returns a count `n` such that the first `n` validators all have valid builder registrations. They are checked in batches, so if any
+    /// registration is invalid, `n` is the start of the first batch that failed.
     pub(super) fn valid_registrations(&self, context: &BatchContext<'_>) -> usize {
         let are_valid = |first: usize, validators: &[Validator]| {
             let position = first..;

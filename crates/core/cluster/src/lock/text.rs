@@ -1,6 +1,7 @@
-//! The lock's JSON. The fields are in the order of the file; an absent field and `null` both mean empty.
+//! The JSON format of the cluster lock file. The structs declare their fields in the same order as the file. An absent field and `null`
+//! both mean empty.
 //!
-//! Reads only the fields that the file's version has, as for definitions.
+//! Fields that do not belong to the file's format version are ignored when reading.
 
 use eth::{
     Address, DepositData, Hash32, PublicKeyBytes, SignatureBytes, SignedValidatorRegistration,

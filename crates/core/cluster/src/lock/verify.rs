@@ -16,14 +16,15 @@ use crate::{Error, FormatVersion, RegistrationProblem};
 /// reject locks that it used to accept.
 pub const CHECKS: u32 = 1;
 
-/// One check of a lock.
+/// One of the checks that a cluster lock must pass before a node uses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
     /// The stored hashes match the content.
     Hashes,
     /// The threshold is high enough to prevent two conflicting signatures.
     Threshold,
-    /// The wallets signed the definition.
+    /// The Ethereum wallets of the operators and the creator have signed the cluster definition inside the lock. A definition that requires
+    /// no wallet signatures also passes.
     WalletSignatures,
     /// Every operator has one share of each validator, no key occurs twice, and the share keys combine to the validators' group keys.
     Shares,
@@ -189,7 +190,8 @@ impl Lock {
         if self.is_signed_by_validator(registration) { Ok(()) } else { Err(RegistrationProblem::Signature) }
     }
 
-    /// The validator's registration, if its fields are right. Does not check its signature.
+    /// Returns the validator's builder registration, if it contains the validator's public key and the fee recipient from the cluster
+    /// definition. Does not check its signature.
     pub(super) fn matching_registration<'a>(
         &self,
         position: usize,

@@ -1,4 +1,5 @@
-//! Detects beacon nodes that are stuck at an old block with no peers. From the next epoch on, they look like one side of a chain split.
+//! Detects beacon nodes that have no peers and are stuck at an old block. From the next epoch on, such a node reports different checkpoints
+//! from the other beacon nodes, which could be mistaken for a chain split.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +10,11 @@ use duty::beacon_nodes::{Condition, Overview, Role, Side};
 pub struct Isolation {
     /// The indices, in this node's beacon node list, of the isolated beacon nodes: those that have zero peers and are behind or syncing.
     pub positions: BTreeSet<usize>,
-    /// True if every main beacon node is isolated: it has zero peers and is behind or syncing. Fallbacks and spares do not count.
+    /// True if all of this node's main (non-backup) beacon nodes are isolated. A beacon node is isolated if it has zero peers and is behind
+    /// or syncing.
     pub covers_all_main: bool,
-    /// True if the cluster's beacon nodes disagree on checkpoints, and the isolated ones are the only dissenters. A local beacon node is
-    /// isolated if it has zero peers and is behind or syncing.
+    /// True if the cluster's beacon nodes disagree on checkpoints only because some of this node's are isolated, so there is no real chain
+    /// split. A beacon node is isolated if it has no peers and is behind or syncing.
     pub explains_split: bool,
 }
 

@@ -8,7 +8,8 @@ use crate::validator_status::{Stage, ValidatorSummary};
 /// The problems and pending deposits of a cluster's Lido validators. The default value describes a cluster without any.
 #[derive(Clone, Debug, Default)]
 pub struct LidoFacts {
-    /// The validators that can still propose, and whose fees would miss Lido's rewards vault.
+    /// The Lido validators whose fee recipient is not Lido's execution layer rewards vault, as Lido requires. Ignores slashed and exited
+    /// validators, since they propose no more blocks.
     pub wrong_fees: Option<WrongFees>,
     /// How many validators that withdraw to a Lido vault are awaiting a deposit.
     pub unfunded: usize,

@@ -4,10 +4,10 @@ use eth::Slot;
 
 use crate::attempts::Miss;
 
-/// A block proposal by one of the cluster's validators, as recorded in the reward accounts.
+/// The on-chain result of a block proposal by one of the cluster's validators, taken from the node's reward history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BookedBlock {
-    /// The slot.
+    /// The slot in which the validator was due to propose.
     pub slot: Slot,
     /// Why the block was missed, or `None` if it is on the chain.
     pub miss: Option<Miss>,
@@ -21,6 +21,7 @@ pub struct BrokenTrust {
     pub slot: Slot,
     /// The builder's name.
     pub builder: String,
-    /// The command that makes the cluster stop trusting the builder.
+    /// The command line that the operator can run so that the cluster stops counting this builder's promised payments when it compares
+    /// bids.
     pub command: String,
 }

@@ -6,7 +6,8 @@ use cluster::words::count;
 
 use crate::validator_status::{NextStage, Stage, ValidatorSummary};
 
-/// The number of validators in each stage, and the earliest upcoming transition out of that stage.
+/// The number of validators in each lifecycle stage, such as awaiting deposit, active or exited. For each stage, also holds the earliest
+/// upcoming move of a validator to its next stage.
 #[derive(Clone, Debug, Default)]
 pub struct Stages(BTreeMap<Stage, (usize, Option<NextStage>)>);
 
@@ -15,7 +16,7 @@ impl Stages {
         validators.iter().map(|validator| (validator.stage, validator.next)).collect()
     }
 
-    /// False until a beacon node has reported the validators.
+    /// Whether the validators' lifecycle stages, such as active or exited, have been fetched from a beacon node yet.
     pub(crate) fn are_known(&self) -> bool {
         !self.0.is_empty()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The intermediary through which this node reaches a peer.
+/// The cluster peer or P2P relay that forwards this node's traffic to a peer that it cannot reach directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Way {
     /// Traffic is forwarded by the peer with this index in the cluster.
@@ -16,8 +16,8 @@ pub enum Way {
 /// public IP address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ways {
-    /// Maps a peer's position to the only relay or peer through which this node reaches it. A peer is listed once that has been the case
-    /// for some time.
+    /// The peers that this node can reach through only one relay or other peer, each with that intermediary. The key is the peer's index in
+    /// the cluster. A peer is listed only after 12 seconds in that state, which allows time to find another route.
     pub sole: BTreeMap<usize, Way>,
     /// Set while the node has no peers and its public IP address seems to have changed.
     pub moved: Option<Move>,
@@ -26,14 +26,15 @@ pub struct Ways {
 /// A change of this node's public IP address. The peers know only the old address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
-    /// Where peers last saw the node.
+    /// The node's old public address, at which its peers last saw it.
     pub from: Ipv4Addr,
     /// The node's new public address, as reported by the router or by the node's beacon node.
     pub to: SocketAddrV4,
 }
 
 impl Move {
-    /// Returns the help text for this node's operator, whose position is `me`.
+    /// Returns help text that tells the operator how to reconnect to peers after this change of IP address. `me` is this node's index in
+    /// the cluster.
     pub fn help(self, me: usize) -> String {
         let Move { from, to } = self;
         format!(

@@ -27,7 +27,10 @@ pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     Some(Finding::new(key, Level::Poor, &title, "A single failure could stop the cluster.", step))
 }
 
-/// Returns true if the other nodes would form a quorum without this node, but depend on it to reach each other.
+/// Returns true if this node is a single point of failure because it forwards its peers' traffic. Without it, enough nodes could still
+/// sign, but too few of them could reach each other.
+///
+/// `able` holds the peer indices of the nodes that can currently sign.
 fn carries_quorum(facts: &Facts, able: &[usize]) -> bool {
     let others: Vec<usize> = able.iter().copied().filter(|position| *position != facts.me).collect();
     let keeps_quorum =
@@ -35,7 +38,8 @@ fn carries_quorum(facts: &Facts, able: &[usize]) -> bool {
     others.len() >= facts.needed && others.iter().filter(keeps_quorum).count() < facts.needed
 }
 
-/// Whether the failure of the peer or relay in `way` would cut this node off from a quorum, even though enough nodes could still sign.
+/// Whether this node depends on `way`, a peer or relay that forwards its traffic, to reach a quorum. True if losing `way` would leave
+/// enough working nodes in the cluster, but too few that this node can reach. `able` holds the indices of the working nodes.
 fn is_only_way_to_quorum(way: &Way, facts: &Facts, able: &[usize]) -> bool {
     let left = able.iter().filter(|position| *way != Way::Peer(**position));
     let reachable = left.clone().filter(|position| facts.ways.sole.get(position) != Some(way));

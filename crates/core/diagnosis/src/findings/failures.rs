@@ -16,9 +16,10 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
-/// Returns a finding for each past failure, costliest first. A failure is listed until its component succeeds or the failure is dismissed.
+/// Returns a problem report (`Finding`) for each past failure, such as a beacon node failing to build a block. Missed block proposals come
+/// first. A failure is listed until the part that failed succeeds, or the operator runs `phalanx status --dismiss`.
 ///
-/// The list is unfiltered. For display, the function `shown` removes the failures of components that also have an ongoing problem.
+/// For display, use `shown` instead. It omits past failures of any part that also has an ongoing problem.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {
@@ -203,8 +204,8 @@ fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &
         .because(&cause)
 }
 
-/// Returns the finding for a block that was built without builder bids. Nothing else reveals this loss, because the duty succeeded and the
-/// block paid what it promised.
+/// Returns the warning that this node's last block was built without builder bids, and so may have earned less. Nothing else reveals this
+/// loss, because the proposal succeeded and the fee recipient received the block's stated value.
 fn lost_bids(lost: &LostBids) -> Finding {
     let (cause, step) = match lost {
         LostBids::Unsigned(names) => (

@@ -71,7 +71,8 @@ pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
     worst
 }
 
-/// Returns the Gloas problems that the operators must resolve together.
+/// Returns the cluster-wide obstacles to proposing blocks after the Gloas fork, each with a fix. Examples are nodes with different fork
+/// epochs or builder lists. The operators must resolve these together.
 fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     let mut causes = Vec::new();
     if let Some(operators) = facts.operators(|node| node.lacks_gloas && node.is_connected) {
@@ -100,7 +101,8 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     causes
 }
 
-/// Returns advice for the Gloas readiness gaps that connected peers report.
+/// Returns the problems that connected peers report with their Gloas readiness, such as a signer that is not ready or could not be tested.
+/// Each comes with a next step for this node's operator.
 fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut causes = Vec::new();
@@ -124,9 +126,10 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     causes
 }
 
-/// Returns a name for each kind of unmet or untested Gloas requirement in the cluster. The Gloas alert uses these names as its causes.
+/// Returns a label for each type of component in the cluster that is not ready for Gloas or could not be tested, such as "beacon node" or
+/// "untested remote signer". A new label triggers the Gloas alert again.
 ///
-/// A gap on this node is listed a second time with the prefix "own". So it counts as a new cause even if a peer already has the same gap.
+/// A problem on this node gets a second label, such as "own beacon node". So it counts as new even if a peer already has the same problem.
 pub fn gap_names(facts: &Facts) -> BTreeSet<String> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut names = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Findings about rewards and fees that are being lost.
+//! Builds the warnings (`Finding`s) that tell the operator about rewards and fees that are being lost.
 
 use cluster::words::count;
 use duty::DutyKind;
@@ -30,7 +30,7 @@ pub(super) fn missed_duties(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     findings
 }
 
-/// Returns the finding for a kind of duty that keeps being missed.
+/// Returns the warning to show the operator when one kind of duty keeps being missed. It gives the cost, the cause and the next step.
 pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
     let title = format!("{} are being missed", rule.what);
     let consequence = format!("{title}, {}.", rule.cost);
@@ -38,10 +38,10 @@ pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
         .because(&advice.cause)
 }
 
-/// Returns a finding if all recent attestations were missed, because the validators are then not known to be earning.
+/// Returns a warning if all recent attestations were missed.
 ///
-/// Occasional misses are normally left to `poor_rewards`. But some beacon nodes do not report rewards. Without reward data, this also
-/// returns a finding if fewer than 98% of at least 100 recent attestations succeeded.
+/// Occasional misses are normally reported by `poor_rewards`, which uses on-chain reward data. Some beacon nodes do not provide that data.
+/// Without it, this function also warns if at least 100 recent attestations were due and fewer than 98% of them succeeded.
 fn recent_misses(facts: &Facts) -> Option<Finding> {
     const MANY: usize = 100;
     const HEALTHY_PERCENT: usize = 98;
@@ -116,10 +116,10 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Returns a finding if most peers use builders, but this node does not because its `builder-api` is unset.
+/// Returns a warning if most peers use builders, but this node does not because its `builder-api` is unset.
 ///
-/// Such a node enables builders automatically only if most operators have set `builder-api = true`. Peers that enabled builders
-/// automatically themselves do not count. So without this finding, a joining operator might never enable builders.
+/// A node with no setting enables builders automatically only if most operators have set `builder-api = true`. Peers that enabled builders
+/// automatically themselves do not count towards that majority. So without this warning, a joining operator might never enable builders.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

@@ -1,4 +1,4 @@
-//! Findings about Lido validators.
+//! Builds the operator's warnings about validators that withdraw to Lido: a wrong fee recipient, or a deposit that is still outstanding.
 
 use cluster::words::count;
 
@@ -12,7 +12,10 @@ pub fn of_lido_fees(wrong: &WrongFees) -> Finding {
     Finding::new(Subject::LidoFees, Level::Poor, &wrong.title(), consequence, wrong.step())
 }
 
-/// Returns the reminder to show if any validator that awaits a deposit withdraws to a Lido vault. It replaces the usual deposit reminder.
+/// Returns a notice that some Lido validators are not funded yet, or `None` if no Lido validator is awaiting a deposit.
+///
+/// It replaces the usual reminder to make the deposit. Lido funds its own validators, and an operator who deposited would not get the ETH
+/// back.
 pub(super) fn deposit(facts: &Facts) -> Option<Finding> {
     if facts.lido.unfunded == 0 {
         return None;

@@ -22,8 +22,8 @@ pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 
-/// Returns the finding for slashed validators. Once the operator has acknowledged every slashing, there is no finding, and the validators
-/// only show up as slashed in the counts by lifecycle stage.
+/// Returns the problem report for slashed validators. Returns `None` if none is slashed, or if the operator has acknowledged every
+/// slashing. The status still counts those validators as slashed.
 pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
     if facts.slashed <= facts.acknowledged {
         return None;
@@ -35,7 +35,8 @@ pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
     Some(Finding { is_symptom: facts.readiness == Readiness::Brake, ..finding })
 }
 
-/// Returns the finding that this node's key shares are about to expire. Once they have expired, the node's readiness reports that.
+/// Warns that this node's key shares will soon stop signing because of a cluster change, such as a resharing, and that the operator has to
+/// act. Once they have stopped, the node is reported as not ready instead.
 pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
     let message = facts.shares_message()?;
     let level = match message.urgency {
@@ -53,7 +54,8 @@ pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
     ))
 }
 
-/// Returns a finding if more than f peers have a different lock, since this node's lock may then be the outdated one.
+/// Reports a problem if this node's cluster lock may be outdated. That is the case if the peers with a different cluster lock outnumber the
+/// faulty nodes that the cluster tolerates.
 pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
     if others <= qbft::faults(facts.nodes.len()) {

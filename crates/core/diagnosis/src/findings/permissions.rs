@@ -2,7 +2,8 @@
 
 use crate::status::{Finding, Level, Subject};
 
-/// The maximum number of paths in the suggested command. Once those are fixed, the finding lists the next ones.
+/// The maximum number of paths in the `chmod` command that the operator is advised to run. Any further paths are shown once those are
+/// fixed.
 const SHOWN: usize = 10;
 
 /// The finding for these exposed files and directories, if there are any.

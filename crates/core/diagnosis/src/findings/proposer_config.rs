@@ -8,7 +8,8 @@ pub(super) fn problem(facts: &Facts) -> Option<Finding> {
     Some(of_proposer_config(cause, help))
 }
 
-/// The finding for a proposer config that differs from the cluster's settings, or that cannot be read or written.
+/// Returns the warning to show the operator when the validator client's `proposer-config.json` differs from the cluster's settings, or
+/// cannot be read or written.
 pub fn of_proposer_config(cause: &str, help: &str) -> Finding {
     let title = "Proposer config mismatch";
     let consequence =

@@ -132,8 +132,10 @@ fn next_step(change: &Change, facts: &Facts) -> String {
     }
 }
 
-/// Returns the deadline for acting on a suggested cluster change, in Unix seconds. This is normally when the suggestion expires. For a
-/// builder list, it is the start of Gloas if that comes sooner, because the list is needed by then.
+/// Returns the deadline for operators to respond to a cluster change that one of them has suggested, in Unix seconds.
+///
+/// This is normally when the suggestion expires. A change to the cluster's list of block builders is needed by the Gloas fork. So its
+/// deadline is the fork, if that is still ahead and comes sooner.
 fn deadline_s(change: &Change, facts: &Facts) -> u64 {
     match facts.gloas_begins {
         Some(begins) if change.kind == ChangeKind::Builders && facts.now < begins => {

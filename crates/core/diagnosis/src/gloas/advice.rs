@@ -1,4 +1,4 @@
-//! Describes each Gloas readiness gap, and the operator's next step for it.
+//! The messages for each way in which a node may not be ready for the Gloas fork (a `Gap`): what is wrong, and what the operator should do.
 
 use super::gaps::{ExecutionProblem, Gap, TestResponse};
 use crate::step::Step;
@@ -8,7 +8,7 @@ const GIVE_FEE_RECIPIENTS: &str =
     "configure the validator client with the addresses from `phalanx fee-recipient list`";
 
 impl Gap {
-    /// The cause and the next step, in whole sentences.
+    /// Explains, in whole sentences, why the node may not be ready for the Gloas fork and what the operator should do.
     pub fn text(&self) -> String {
         self.advice().sentences()
     }

@@ -1,17 +1,18 @@
-//! Defines Gloas readiness gaps. A *gap* is a requirement for earning under Gloas that a component is not known to meet
-//! (docs/operate/gloas.md).
+//! Defines Gloas readiness gaps. A *gap* is a failed or inconclusive test of a program that the node relies on, such as a beacon node or a
+//! signer. It may cost blocks or fees after the Gloas fork (docs/operate/gloas.md).
 
 use eth::{Address, Epoch, PublicKeyBytes};
 use serde::{Deserialize, Serialize};
 
-/// A program that a node's block proposals depend on. The discriminants are bit positions in the peer info, so they must never change.
+/// A program that a node's block proposals depend on. The discriminants are bit positions in the `GapKinds` bit set that nodes send to
+/// their peers, so they must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
     /// A beacon node in any role: main, fallback, or spare (used only while too few others are usable).
     BeaconNode = 0,
     /// An external validator client.
     ValidatorClient = 1,
-    /// A remote signer.
+    /// An external signing service, such as Web3Signer, that holds key shares for this node.
     RemoteSigner = 2,
     /// A builder or relay from which the node requests bids.
     Builder = 3,
@@ -40,15 +41,14 @@ impl Component {
     }
 }
 
-/// Whether a component, such as a beacon node or a signer, is known to fail a Gloas requirement, or could not be tested.
+/// Why a component, such as a beacon node, does not count as ready for Gloas: it failed a requirement, or could not be tested.
 ///
-/// The discriminants are offsets into the `GapKinds` bit set. The bit index for a `Component` with a given grade is the sum of their two
-/// discriminants.
+/// The `GapKinds` bit set has one bit for each pair of `Component` and `Grade`, at index `component as u32 + grade as u32`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
     /// The component does not meet the requirement.
     Unmet = 0,
-    /// The component hangs or returns an unusable response, so there is no evidence either way.
+    /// It is unknown whether the component meets the Gloas requirement, because it hung or returned an unusable response.
     Unknown = 16,
 }
 
@@ -64,17 +64,19 @@ pub enum Gap {
     ClientGasLimit(u64, u64),
     /// The validator client did not sign proposer preferences for its latest proposal.
     ClientSignsNoPreferences,
-    /// The validator client did not sign bid requests for these builders.
+    /// The validator client did not sign the bid requests for the named builders. From Gloas on, a proposer must sign each request to
+    /// authenticate itself to the builder.
     ClientSignsNoRequests(Vec<String>),
     /// Phalanx could not parse the validator client's proposer preparations (`prepare_beacon_proposer`) or builder registrations.
     ClientUnreadable,
-    /// The validator client has sent no fee recipient.
+    /// The validator client has not sent this node any fee recipient, although its validators have been active for several epochs. So its
+    /// fee recipient setting could not be checked.
     ClientSilent,
     /// This remote signer refuses these kinds of messages.
     SignerRefuses(String, Vec<String>),
     /// This remote signer, or a proxy in front of it, rejects requests as large as a payload.
     SignerLimitsSize(String),
-    /// This remote signer cannot be tested.
+    /// The test of whether a remote signer can sign Gloas messages was inconclusive. The fields are the signer's name and its response.
     SignerUntested(String, TestResponse),
     /// This beacon node has not scheduled Gloas for this epoch.
     BeaconNodeLacksFork(String, Epoch),
@@ -83,29 +85,34 @@ pub enum Gap {
     /// This beacon node rejected a test request with an empty list of proposer preferences, which may mean that it does not have that
     /// endpoint.
     BeaconNodeRefusesTest(String),
-    /// This beacon node cannot be tested.
+    /// The test of whether a beacon node supports Gloas was inconclusive. The fields are the beacon node's name and its response.
     BeaconNodeUntested(String, TestResponse),
-    /// A builder has only a placeholder URL, although the cluster runs on a public network. The fields are the builder's name and the
-    /// network's name.
+    /// The cluster runs on a public network, but a builder's URL is invalid or uses a reserved domain such as `.example`. The fields are
+    /// the builder's name and the network's name.
     BuilderWithoutAddress(String, String),
     /// This builder does not respond to status requests.
     BuilderSilent(String),
-    /// These builders won none of the given number of recent blocks.
+    /// Some configured builders won none of the cluster's latest block proposals. The fields are those builders' names and the number of
+    /// blocks examined.
     BuildersNeverWin(Vec<String>, usize),
-    /// This builder's listed key does not belong to an active builder on the chain.
+    /// A public key that is configured for a builder does not belong to an active builder on the chain. The fields are the builder's name
+    /// and that key.
     BuilderKeyInactive(String, PublicKeyBytes),
-    /// No beacon node serves the chain's builder list, so this builder's keys are untested.
+    /// The public keys configured for the named builder could not be checked against the builders registered on chain, because no beacon
+    /// node serves that registry.
     BuilderKeysNotServed(String),
-    /// The beacon nodes returned no usable list of the builders on the chain, so this builder's configured keys could not be checked
-    /// against it.
+    /// The public keys that the cluster lists for this builder could not be checked, because the beacon nodes returned no usable list of
+    /// on-chain builders. Holds the builder's name.
     BuilderKeysUnusable(String),
-    /// The cluster trusts builders' promised payments, but this node has no execution client to verify them.
+    /// This node has no execution client configured for checking builder payments. It needs one because the cluster accepts bids that
+    /// include a payment which the chain does not enforce, so the builder might not pay.
     NoExecutionClient,
-    /// This execution client cannot verify builders' promised payments.
+    /// The node cannot use its execution client to check that builders make the payments promised in their bids. The fields are the
+    /// client's address, for display, and the reason.
     ExecutionClient(String, ExecutionProblem),
 }
 
-/// An inconclusive response to a Gloas readiness test.
+/// What came back when a test of whether a component supports Gloas showed neither that it does nor that it does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TestResponse {
@@ -117,7 +124,8 @@ pub enum TestResponse {
     Unusable,
 }
 
-/// Why an execution client cannot verify builders' promised payments.
+/// Why an execution client cannot be used to check builder payments. A bid may promise a payment that the chain does not enforce, so the
+/// node queries account balances afterwards to see whether it arrived.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExecutionProblem {
@@ -125,12 +133,13 @@ pub enum ExecutionProblem {
     Refuses,
     /// The execution client is not on the named network.
     NotOn(String),
-    /// The execution client gives no usable response.
+    /// The execution client gave no usable response to a test query for a balance or its chain ID. So it is unknown whether it can check
+    /// payments.
     Untested,
 }
 
 impl Gap {
-    /// Returns the component that must meet the requirement.
+    /// Returns the kind of program that has this Gloas readiness problem, such as a beacon node or a remote signer.
     pub fn component(&self) -> Component {
         match self {
             Gap::ClientFeeRecipient(..)
@@ -156,13 +165,15 @@ impl Gap {
         }
     }
 
-    /// Returns true if this failed Gloas readiness test may be a false alarm. That applies to a beacon node that rejects the empty test
-    /// request, which it may do even if it supports Gloas. The operator could never clear an alert about it.
+    /// Returns true if this Gloas readiness problem may be a false alarm. That applies only if a beacon node rejected a test request with
+    /// an empty list of proposer preferences, which it may do even if it supports Gloas. Such a result raises no alert, because the
+    /// operator could do nothing to fix it.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }
 
-    /// Returns true if this gap already reports everything that `other` does.
+    /// Returns true if `other` would tell the operator nothing new: it is the same Gloas readiness problem, or the same signer refusing a
+    /// subset of the same message types.
     pub(crate) fn covers(&self, other: &Gap) -> bool {
         match (self, other) {
             (Gap::SignerRefuses(name, kinds), Gap::SignerRefuses(other_name, others)) => {
@@ -172,7 +183,8 @@ impl Gap {
         }
     }
 
-    /// Returns whether the requirement is known to be unmet, or just untested.
+    /// Returns `Grade::Unmet` if this problem shows that the component is not ready for Gloas, or `Grade::Unknown` if the test was
+    /// inconclusive.
     pub fn grade(&self) -> Grade {
         match self {
             Gap::ClientUnreadable
@@ -195,13 +207,14 @@ impl Gap {
 pub struct GapKinds(pub u32);
 
 impl GapKinds {
-    /// The kinds of these gaps.
+    /// Summarises Gloas readiness problems (`gaps`) as a bit set. It records only which kinds of component are affected, and whether they
+    /// are not ready or could not be tested.
     pub fn of(gaps: &[Gap]) -> GapKinds {
         GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
-    /// Returns every kind of Gloas readiness problem that this release knows: each component (beacon node, builder and so on), paired with
-    /// each grade (not ready, or untested). The pairs with `Grade::Unmet` come first.
+    /// Returns every pair of a component type (beacon node, builder and so on) and a Gloas readiness grade. The pairs with `Grade::Unmet`
+    /// (not ready) come first, then those with `Grade::Unknown` (could not be tested).
     pub(crate) fn all() -> impl Iterator<Item = (Component, Grade)> {
         [Grade::Unmet, Grade::Unknown]
             .into_iter()

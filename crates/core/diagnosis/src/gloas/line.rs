@@ -1,4 +1,5 @@
-//! The one-line Gloas summary that `status`, `check` and the dashboard always show.
+//! Formats the line that gives the Gloas fork's date and whether the node is ready for it. `phalanx status`, `phalanx check` and the
+//! dashboard always show this line.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,17 +10,19 @@ use crate::words::utc_minute;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ForkReadiness {
-    /// Every test has passed.
+    /// The node's beacon nodes, signers and other components have passed all Gloas readiness tests.
     Ready,
-    /// No test has failed, but some have no conclusive result.
+    /// None of the Gloas readiness tests of the node's beacon nodes, signers and other components has failed, but some have no conclusive
+    /// result.
     #[default]
     Untested,
-    /// A requirement is unmet.
+    /// A component that the node depends on, such as a beacon node or a signer, is known not to be ready for Gloas.
     NotReady,
 }
 
 impl ForkReadiness {
-    /// Returns the text to display. No test before the fork can prove readiness, so the text only says that the checks have passed.
+    /// Returns the status text to show the operator. `Ready` reads "readiness checks passed" rather than "ready", because no test before
+    /// the fork can prove that the node will work after it.
     pub fn text(self) -> &'static str {
         match self {
             ForkReadiness::Ready => "readiness checks passed",
@@ -38,8 +41,10 @@ impl From<Grade> for ForkReadiness {
     }
 }
 
-/// Formats the Gloas fork's date and the readiness for it. `begins` is the date that the beacon nodes have scheduled. `missed` is the
-/// publicly announced date, if the beacon nodes have failed to schedule it. All times are Unix seconds.
+/// Formats the Gloas fork's date and the node's readiness for it. All times are Unix seconds.
+///
+/// `begins` is the date that the beacon nodes have scheduled, if any. `missed` is the publicly announced date, and is set only if the
+/// beacon nodes have failed to schedule the fork for that date. If set, it is shown instead of `begins`.
 pub fn fork_line(begins: Option<u64>, missed: Option<u64>, now: u64, readiness: ForkReadiness) -> String {
     let date = match (missed, begins) {
         (Some(announced), _) => format!("announced for {}", utc_minute(announced)),

@@ -22,17 +22,15 @@ impl Observations {
         self.assess_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
-    /// Returns whether the node could perform the duties of all `validators` in its lock if they were deposited now.
+    /// Returns whether the node could perform the duties of all the cluster's validators if they were deposited now. `validators` is their
+    /// number.
     ///
-    /// This differs from readiness in two ways:
+    /// Unlike the readiness check, this fails on a missing key share or signer even before any duty is missed. It also ignores the safety
+    /// wait after startup, which ends before a new validator can activate. But that wait does count while the node's clock is unconfirmed,
+    /// because it could then last indefinitely.
     ///
-    /// - A missing key share or signer counts even before any duty is missed.
-    /// - After startup, the node waits before signing, in case its slashing database was rolled back. That wait is ignored here once peers
-    ///   and the chain head have confirmed the node's clock. The wait then has a known end, which comes before the chain can activate a
-    ///   validator.
-    ///
-    /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. Until a validator is active, the
-    /// node cannot see whether that client is running and has all key shares.
+    /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. The node cannot check that client
+    /// until a validator is active.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
         if !self.assess_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
@@ -52,7 +50,8 @@ impl Observations {
 
     /// Returns true if the node may be unable to sign even though it reports ready. There are two cases:
     ///
-    /// - The startup check against a rolled-back slashing database still blocks some proposals or attestations.
+    /// - The node is still holding back some proposals or attestations after startup, in case its slashing protection database was rolled
+    ///   back to an older state.
     /// - The node relies on a validator client that has not signed anything yet.
     pub(crate) fn is_unproven(&self, validators: usize, now: Time, spec: &Spec) -> bool {
         let slot = spec.slot_at_ns(now.0);
@@ -88,7 +87,8 @@ impl Observations {
             && self.signers.as_ref().is_some_and(|own| own.depends_on(&self.silent_signers))
     }
 
-    /// Returns the validators whose signatures are missing, grouped by the name of the signer that should produce them.
+    /// Returns the validators that nothing on this node is currently signing for. They are grouped by the name of the keystore, remote
+    /// signer or validator client that should sign for them.
     pub fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
         let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();
         for key in self.unsigned_keys(spec.epoch_of(spec.slot_at_ns(now.0))) {
@@ -101,11 +101,12 @@ impl Observations {
         by_signer
     }
 
-    /// Returns the validators that nothing on this node is signing for.
+    /// Returns the validators that this node is not signing for. A validator is listed in either of two cases:
     ///
-    /// A validator client does not report which key shares it has, so a validator is normally included only after two epochs without a
-    /// signature. With the validator API off, a validator with duties is included as soon as all keystores and remote signers have reported
-    /// that they do not have its share.
+    /// - This node's key share has not signed its attestations for two epochs. With an external validator client, this is the only
+    ///   evidence, because the client does not report which key shares it has.
+    /// - The validator has duties, all keystores and remote signers have reported that they do not have its key share, and the API for
+    ///   external validator clients is off.
     fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
         let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
         let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;
@@ -138,7 +139,11 @@ impl Observations {
         }
     }
 
-    /// Returns the node's readiness. Causes are checked before their symptoms, and expired key shares override every other problem.
+    /// Returns whether the node is ready to sign, or else the main reason why not. Expired key shares come first, and a root cause takes
+    /// precedence over the problems that it leads to.
+    ///
+    /// `is_unwitnessed` is true if the node should count as not ready because it has yet to confirm that its slashing DB was not rolled
+    /// back.
     fn assess_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);

@@ -10,8 +10,8 @@ use crate::beacon_nodes::next_step;
 use crate::history::Build;
 
 impl Observations {
-    /// Records that the engine requested a duty's value. Only block requests matter here. `source` is the beacon node, and is `None` if
-    /// there is only one.
+    /// Records that the duty engine asked a beacon node to build a block. Does nothing for other kinds of duty. `source` identifies the
+    /// beacon node, and is `None` if there is only one.
     pub fn note_fetch(&mut self, duty: Duty, source: Option<BeaconNodeId>, now: Time, spec: &Spec) {
         if duty.kind != DutyKind::Proposer {
             return;
@@ -50,8 +50,10 @@ impl Observations {
         });
     }
 
-    /// Records whether a beacon node accepted a block or a payload. Failures of an unhealthy beacon node are ignored, since it has its own
-    /// finding.
+    /// Records whether a beacon node accepted a block or a payload. `position` is its index in `beacon_endpoints`, and `fault` is `None` if
+    /// it accepted.
+    ///
+    /// Failures of an unhealthy beacon node are ignored, because the operator is already warned about that beacon node.
     pub fn note_publication(&mut self, duty: Duty, position: usize, fault: Option<Fault>) {
         let Some(name) = self.beacon_endpoints.get(position) else { return };
         let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
@@ -67,8 +69,11 @@ impl Observations {
         }
     }
 
-    /// Records whether the block for `slot` was built without bids from some of the configured builders. If any of this node's beacon nodes
-    /// queried all builders, the slot counts as a success.
+    /// Records whether builder bids were considered for the block of `slot`. `lost` says why some configured builders' bids were left out,
+    /// and is `None` if all were considered.
+    ///
+    /// Each of this node's beacon nodes may build a block for the slot. Once one call has passed `None`, later calls for that slot are
+    /// ignored.
     pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
         let component = Component::Builders(self.builders.configured.clone());
         let latest = self.attempts.latest(&component, &Work::Bids);
@@ -77,10 +82,11 @@ impl Observations {
         }
     }
 
-    /// Records whether the block of `slot` paid its fees in full, which `loss` being `None` indicates.
+    /// Records whether the block of `slot` paid its fees in full. `loss` says how fees were lost, and is `None` if they were paid in full.
     ///
-    /// A loss is blamed on the consensus leader that first proposed the block, or on the builder if it broke a payment promise. A full
-    /// payment clears earlier losses only for this block's leader and builder.
+    /// If a configured builder paid less than it promised, the failure is recorded against that builder. Any other loss is recorded against
+    /// the cluster node that first proposed the block in consensus. A full payment clears earlier fee failures, but only those of that node
+    /// and of `builder`.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

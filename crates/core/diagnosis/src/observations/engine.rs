@@ -1,4 +1,5 @@
-//! Updates the observations from the engine's inputs and outputs. The node and the simulator both use this code.
+//! Updates `Observations`, the state from which the node diagnoses its health, with the duty engine's inputs and outputs. The real node and
+//! the simulator both use this code.
 
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use slashing::Rejection;
 use super::Observations;
 use crate::risk::Risk;
 
-/// For how many epochs a `Risk` is still reported after the engine last saw a sign of it. One epoch is too short, because a validator
-/// attests once per epoch, in any of its slots.
+/// For how many epochs the operator is still warned after the latest evidence of a doppelganger, or of a peer's invalid partial signatures.
+/// One epoch is too short: a validator attests in any slot of each epoch, so its attestations can be almost two epochs apart.
 const SIGN_EPOCHS: i64 = 2;
 
 impl Observations {

@@ -18,18 +18,19 @@ pub enum GloasTest {
     BuilderKeys,
     /// Whether the builders respond.
     BuildersRespond,
-    /// Whether the listed builders win blocks.
+    /// Tests whether the builders that the cluster is configured to use actually get their bids into its blocks, at least occasionally.
     BuilderWins,
-    /// Whether the execution client can verify builders' promised payments.
+    /// Tests whether an execution client is available to verify that builders really paid the fee recipient what their bids promised.
     ExecutionClient,
 }
 
-/// The gaps that each Gloas readiness test found in its latest run. `None` means that the test has no result yet.
+/// The latest result of each test of whether this node is ready for the Gloas fork. A result lists the requirements (`Gap`s) that are unmet
+/// or could not be verified, so an empty list is a pass. `None` means that the test has no result yet.
 #[derive(Debug, Default)]
 pub struct GloasResults(BTreeMap<GloasTest, Option<Vec<Gap>>>);
 
 impl GloasResults {
-    /// Marks a test as pending, with no result yet.
+    /// Marks one of the tests of readiness for the Gloas fork as pending, discarding any earlier result.
     pub fn expect(&mut self, test: GloasTest) {
         self.0.insert(test, None);
     }
@@ -39,12 +40,13 @@ impl GloasResults {
         !self.0.is_empty() && self.0.values().all(|gaps| gaps.as_ref().is_some_and(Vec::is_empty))
     }
 
-    /// Whether some test has no result yet.
+    /// Whether any test of this node's readiness for the Gloas fork is still waiting for its result.
     pub(crate) fn is_any_pending(&self) -> bool {
         self.0.values().any(Option::is_none)
     }
 
-    /// Replaces a test's result, and returns the previous one.
+    /// Stores `gaps`, the problems that `test` has just found with this node's readiness for the Gloas fork. Returns the problems from its
+    /// previous run, or an empty list if it had no result.
     pub fn replace(&mut self, test: GloasTest, gaps: &[Gap]) -> Vec<Gap> {
         self.0.insert(test, Some(gaps.to_vec())).flatten().unwrap_or_default()
     }

@@ -6,11 +6,12 @@ use std::collections::{BTreeSet, VecDeque};
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// How many of the latest outages are remembered. If a duty was missed in an older outage, the cause shown is the step at which the duty
-/// stopped, not the outage.
+/// How many of the latest outages (periods without a quorum of connected nodes) are remembered. A duty that was missed in a forgotten
+/// outage is blamed on the step that failed, such as consensus or signing.
 const KEPT: usize = 16;
 
-/// How many slots without enough working nodes are remembered. This is more than the duty history covers.
+/// How many of the latest outage slots are remembered, meaning slots in which too few nodes were able to sign. They serve only to explain
+/// recent missed duties, so it is enough to cover more slots than the node's duty history does.
 const KEPT_SLOTS: usize = 256;
 
 #[derive(Debug, Default)]
@@ -33,8 +34,10 @@ impl Outages {
         self.spans.truncate(KEPT);
     }
 
-    /// Marks `slot` as part of an outage even though enough nodes were connected. An outage starts before a dead peer's connection closes,
-    /// and lasts until the returning nodes sign again.
+    /// Marks `slot` as part of a cluster outage, because too few nodes could sign in it.
+    ///
+    /// Counting connections alone would miss such slots. A dead peer can still appear connected, and a restarted peer connects before it
+    /// can sign.
     pub(crate) fn include(&mut self, slot: Slot) {
         self.slots.insert(slot);
         if self.slots.len() > KEPT_SLOTS {

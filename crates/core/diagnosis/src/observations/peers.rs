@@ -34,7 +34,8 @@ struct Details {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shutdown {
     pub(crate) announced_at: Time,
-    /// The start time of the peer's process that announced the shutdown, which identifies that process.
+    /// When the peer's process started, in Unix seconds by the peer's own clock. Distinguishes the process that announced the shutdown from
+    /// a restarted one.
     pub(crate) started_s: u64,
 }
 
@@ -55,7 +56,8 @@ pub(crate) struct PeerReport {
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
-    /// The latest slot with a signing failure that the peer's operator has since dismissed as fixed.
+    /// The latest slot in which the peer failed to sign, for a cause that its operator has since marked as fixed with `phalanx status
+    /// --dismiss`. This node then stops warning about that failure of the peer.
     pub(crate) repaired_slot: Option<Slot>,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
@@ -112,7 +114,8 @@ impl PeerReports {
         self.0.get(&peer)?.1.shutdown
     }
 
-    /// Returns how many nodes the peer reports that it can reach only through the node at `position`.
+    /// Cluster nodes can relay traffic for each other. Returns the number of nodes that `peer` reports it can reach only with operator
+    /// `position`'s node as the relay.
     pub(crate) fn reached_through(&self, peer: PeerIndex, position: usize) -> usize {
         let count = |relays: &[u8]| relays.iter().filter(|relay| usize::from(**relay) == position).count();
         self.0.get(&peer).map_or(0, |(_, more)| count(&more.sole_relays))

@@ -8,8 +8,10 @@ use eth::Epoch;
 /// The number of epochs tracked per validator: the next epoch, the current one, and the two before it.
 const EPOCHS: usize = 4;
 
-/// Tracks each validator's latest permitted attestations, and whether this node's key share signed them. Only permitted attestations count,
-/// because the signer is not at fault if consensus failed or the ledger refused.
+/// Tracks whether this node's key shares signed each validator's recent attestations.
+///
+/// An attestation counts only if the cluster agreed on it and the slashing protection database allowed signing it. Otherwise a missing
+/// signature is not the signer's fault.
 #[derive(Debug, Default)]
 pub struct SigningCoverage {
     validators: BTreeMap<GroupKey, Attestations>,

@@ -22,7 +22,8 @@ const SLOW_RESPONSE: Duration = Duration::from_millis(250);
 /// The probe results for this node's beacon nodes.
 #[derive(Default)]
 pub struct BeaconNodes {
-    /// Why the stored chain constants cannot be used. If this is set, no beacon node is queried.
+    /// The error from loading the chain configuration that the node has saved in its data directory. If this is set, no beacon node is
+    /// queried.
     pub chain_file_error: Option<String>,
     /// The chain's configuration, if a beacon node reports it.
     pub spec: Option<Spec>,
@@ -235,7 +236,8 @@ impl Health {
         }
     }
 
-    /// Returns the beacon node's most serious fault, if any. Where a running node detects the same fault, both advise the same step.
+    /// Returns the beacon node's most serious fault, if any, as its severity, a description and a suggested fix. If a running Phalanx node
+    /// can also detect the fault, the fix is the same one that it suggests.
     fn fault(&self) -> Option<(Level, &'static str, Step)> {
         if self.is_syncing || self.sync_distance > SYNCING_SLOTS {
             Some((Level::Wrong, "still syncing", Step::AwaitSync))

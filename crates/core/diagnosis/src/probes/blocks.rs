@@ -16,7 +16,8 @@ const SPREADING_PART: i64 = 12;
 const BLINDED_KIB: u64 = 60;
 /// The size of a typical mainnet block with its payload and 14 blobs.
 const FULL_KIB: u64 = 2048;
-/// The size of a typical full block from Gloas on, when the nodes no longer send each other blobs.
+/// The size in KiB of a typical block with its execution payload, from Gloas on. It excludes blobs, because from that fork on the cluster's
+/// nodes agree on a block without its blobs.
 const FULL_KIB_GLOAS: u64 = 256;
 /// Under Charon's protocol, a node sends the full block to each peer about this many times.
 const CHARON_COPIES: u64 = 3;
@@ -25,7 +26,7 @@ const CHARON_COPIES: u64 = 3;
 #[derive(Clone, Copy)]
 struct Lines {
     nodes: usize,
-    /// The longest round-trip time to any peer. The cluster has to wait for that peer when others are down.
+    /// The round-trip time to the slowest peer. This is the worst case, because a quorum needs that peer when other nodes are down.
     round_trip: Option<Duration>,
     uplink_mbit: Option<u32>,
 }
@@ -38,8 +39,10 @@ struct Demands {
     full_kib: u64,
 }
 
-/// How blocks are sent between the nodes. `FullBlocks` and `Charon` are slower than `Fast`. Their strings name the nodes that cause the
-/// slower mode.
+/// How blocks are sent between the cluster's nodes. `Fast` sends blinded blocks. `FullBlocks` sends unblinded ones, and `Charon` sends
+/// those several times, so both are slower.
+///
+/// The `String` is a comma-separated list of the operators whose nodes require the slower mode.
 enum Protocol {
     /// The node is not running, so its peers' software is unknown.
     Unknown,
@@ -67,7 +70,8 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
 }
 
 impl Demands {
-    /// The values on mainnet before Gloas: the time to agree on and sign a block, and the size of an unblinded block.
+    /// The time limit for agreeing on and signing a block, and the typical size of a full block, on mainnet before Gloas. Used when the
+    /// chain's spec is unknown.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
     fn at(now: u64, spec: &Spec) -> Demands {
@@ -84,7 +88,10 @@ impl Demands {
     }
 }
 
-/// Estimates whether a block would be published in time. The estimate is two round trips plus the time to upload the block to every peer.
+/// Estimates whether the cluster can agree on a block and sign it in time, and returns a severity and a message. `lines` describes the
+/// links to the peers, and `demands` gives the time available and the block size.
+///
+/// The estimate is two round trips to the slowest peer, plus the time to upload the block to every peer.
 fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
         return (

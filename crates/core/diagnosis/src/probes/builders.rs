@@ -23,7 +23,8 @@ pub struct Builders {
     /// True if the builders for Gloas have been chosen: the cluster has agreed on a builder list, or this operator has configured their
     /// own.
     pub is_settled: bool,
-    /// The names of the builders that this operator configured but the node ignores.
+    /// The names of the `--builder-urls` entries that the node ignores, because they duplicate a later entry or exceed the limit of
+    /// `BUILDERS_MAX` builders.
     pub unused: Vec<String>,
     /// The builders that the node requests bids from.
     pub probed: Vec<ProbedBuilder>,
@@ -37,12 +38,13 @@ pub struct ProbedBuilder {
     pub builder: Builder,
     /// The builder's URL, with secrets removed.
     pub address: String,
-    /// Whether the builder's name is just the host of its URL.
+    /// True if `builder.name()` equals the host in the builder's URL. If not, as with a builder behind MEV-Boost, `phalanx check` shows the
+    /// name as well as the URL.
     pub is_named_by_host: bool,
     /// The builder's response time, or why the request failed.
     pub response: Result<Duration, String>,
-    /// Set if one of the public keys in the builder's list entry is not an active builder's key on chain, or if the keys could not be
-    /// checked. From Gloas on, these keys identify the builder's bids.
+    /// Set if a public key in `builder.keys` does not belong to an active builder on chain, or if the keys could not be checked. From Gloas
+    /// on, these keys identify the builder's bids.
     pub gloas_gap: Option<Gap>,
 }
 

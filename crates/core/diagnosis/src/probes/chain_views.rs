@@ -19,7 +19,7 @@ const UNSETTLED_SLOTS: u64 = 2;
 /// An attestation's source and target checkpoints.
 type Checkpoints = (Checkpoint, Checkpoint);
 
-/// The chain views of all beacon nodes, requested at the same time.
+/// The head slots and checkpoints that the beacon nodes reported, all requested at the same time so that they can be compared.
 #[derive(Default)]
 pub struct ChainViews {
     /// The wall-clock slot at the time of the requests.

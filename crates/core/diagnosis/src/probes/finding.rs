@@ -39,7 +39,8 @@ impl Finding {
         Finding { brief: brief.into(), ..self }
     }
 
-    /// Appends a Gloas readiness gap, if there is one, and raises the finding to at least a warning.
+    /// Adds a failed or inconclusive Gloas readiness test (`gap`) to this check result's help text, and raises its level to at least a
+    /// warning. Does nothing if `gap` is `None`.
     pub(super) fn with_gap(self, gap: Option<&Gap>) -> Finding {
         let Some(gap) = gap else { return self };
         Finding { level: self.level.max(Level::Poor), help: format!("{}. {}", self.help, gap.text()), ..self }

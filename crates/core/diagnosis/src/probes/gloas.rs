@@ -1,5 +1,5 @@
-//! Gloas readiness findings: the overall summary, and the findings for the execution client and the validator client. No other probe
-//! reports on those two components.
+//! Produces the Gloas readiness results of `phalanx check`: an overall summary, plus any problems with the execution client or the
+//! validator client. No other part of the command reports on those two clients.
 
 use eth::Spec;
 

@@ -13,7 +13,7 @@ use crate::gloas::Gap;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level, Topic};
 
-/// The probe results for a node that belongs to a cluster.
+/// What `phalanx check` found out about the local node's files, signers and peers. Available only once the node has joined a cluster.
 pub struct Member {
     /// This node's index in the cluster.
     pub me: PeerIndex,
@@ -23,7 +23,8 @@ pub struct Member {
     pub threshold: usize,
     /// The number of validators in the cluster lock.
     pub validators: usize,
-    /// The probe results that depend on the validators' on-chain state.
+    /// The results of the checks that query the beacon nodes about the cluster's validators, such as how many are active while this node is
+    /// stopped.
     pub on_chain: Validators,
     /// One error message for each damaged file that does not prevent the node from starting.
     pub damaged_files: Vec<String>,
@@ -37,7 +38,8 @@ pub struct Member {
     pub confinement: Confinement,
     /// The keystores and remote signers that hold the node's key shares.
     pub signers: Signers,
-    /// The Gloas requirement that the node's execution client is not known to meet, if any.
+    /// Why the node's execution client does not count as ready for the Gloas fork: it failed a requirement, or could not be tested. `None`
+    /// if no problem was found.
     pub execution_gap: Option<Gap>,
     /// The reachability of each peer.
     pub peers: Peers,
@@ -51,7 +53,7 @@ pub struct Member {
 pub enum Ledger {
     /// The ledger does not exist yet, and the first start can create it.
     ToBeCreated,
-    /// The ledger file at this path opens successfully.
+    /// The slashing protection database at this path opens successfully.
     Intact(String),
     /// The node would refuse to start, with this message.
     Refused(String),
@@ -69,10 +71,11 @@ pub enum Confinement {
     Open {
         /// Why the sandbox is off.
         why: String,
-        /// True if this is expected: either the operator turned the sandbox off, or it is off only temporarily.
+        /// True if the sandbox is off on purpose. Either the operator disabled it, or the node has turned it off until a key ceremony or a
+        /// recovery of its key shares has finished.
         is_meant: bool,
     },
-    /// The node would refuse to start, with this message.
+    /// A problem with the sandbox would keep the node from starting. Holds the error message that it would print.
     Refused(String),
 }
 
@@ -190,7 +193,8 @@ pub fn survival(nodes: usize, threshold: usize) -> String {
     )
 }
 
-/// Returns the finding for an operator who collects exit files. `lacking` is the number of eligible validators that have no exit file yet.
+/// Returns the `phalanx check` result for an operator who keeps pre-signed voluntary exits (exit files) for the cluster's validators.
+/// `lacking` is the number of pending or active validators that have no such file yet, excluding any that are exiting or slashed.
 pub fn exit_files(lacking: usize) -> Finding {
     const TITLE: &str = "exit files";
     let finding = if lacking == 0 {

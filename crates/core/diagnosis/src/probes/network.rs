@@ -130,8 +130,8 @@ pub(super) fn longest_round_trip(peers: &Peers, node_runs: bool) -> Option<Durat
 }
 
 impl Peer {
-    /// Returns the round-trip time to the peer, or `None` if it is unreachable. If this node is running (`node_runs`), it should be
-    /// connected, so a peer that only responds to the probe also gives `None`.
+    /// Returns the round-trip time to the peer, or `None` if it is unreachable. If this node is running (`node_runs`), the peer counts as
+    /// reachable only if the node is connected to it. Otherwise, it is enough that the peer's port responded to `phalanx check`.
     fn round_trip(&self, node_runs: bool) -> Option<Duration> {
         match self.reach {
             Reach::Connected(round_trip) => Some(round_trip),

@@ -20,7 +20,8 @@ pub struct RunningNode {
     pub status: NodeStatus,
     /// Details that are only available from the node's metrics.
     pub metrics: NodeMetrics,
-    /// The node's status headline, while it is waiting for its key shares to become active.
+    /// The headline of the node's status, fetched only while the node is waiting for its key shares to become active after joining a
+    /// running cluster. `phalanx check` shows it to explain the wait. `None` at other times.
     pub starting_title: Option<String>,
 }
 
@@ -31,16 +32,17 @@ pub struct NodeMetrics {
     pub readiness: Option<i64>,
     /// Whether a peer has reached the node's port from outside.
     pub is_reached_from_outside: bool,
-    /// Whether the node's network code is confined. `None` for a release without confinement.
+    /// Whether the node's networking runs in a sandboxed process, separate from the process that holds the key shares. `None` if the node's
+    /// release has no sandbox.
     pub is_confined: Option<bool>,
     /// The results of the pings to each peer.
     pub pings: BTreeMap<String, Pings>,
-    /// Whether `--builder-api` is on, with one entry for each cluster node that the metrics cover. The entries do not say which node they
-    /// belong to.
+    /// Whether `--builder-api` is on, with one entry for each cluster node whose setting the running node knows. The list does not record
+    /// which node an entry belongs to.
     pub builder_settings: Vec<bool>,
     /// The peers that support only Charon's protocol. `None` if the node itself supports only that protocol.
     pub old_peers: Option<Vec<String>>,
-    /// The nodes whose validator clients sign only full blocks.
+    /// The names of the cluster nodes that run with `--full-blocks`, because their validator clients cannot sign blinded blocks.
     pub full_block_nodes: Vec<String>,
 }
 
@@ -59,7 +61,8 @@ impl RunningNode {
         self.metrics.readiness == Some(readiness as i64)
     }
 
-    /// Returns the operator of the named node, if the status lists that node. Earlier releases do not report nicknames.
+    /// Returns the display name of the operator who runs the node called `name`, or `None` if the status does not list that node. The
+    /// display name has the operator's number and node name, plus the nickname if the running node reports one.
     pub fn operator(&self, name: &str) -> Option<String> {
         let (position, peer) = self.status.peers.iter().enumerate().find(|(_, peer)| peer.name == name)?;
         Some(peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(name).to_string()))
@@ -90,7 +93,8 @@ impl RunningNode {
         self.has_a_peer() && self.metrics.pings.values().all(|pings| pings.is_responding)
     }
 
-    /// The nodes that keep the cluster on Charon's protocol.
+    /// Returns the display names of the nodes that do not support Phalanx's faster consensus protocol, because they run Charon or an old
+    /// Phalanx release. Any such node forces the whole cluster to use Charon's protocol.
     pub(super) fn old_nodes(&self) -> Vec<String> {
         match &self.metrics.old_peers {
             Some(names) => self.operators(names),
@@ -98,7 +102,8 @@ impl RunningNode {
         }
     }
 
-    /// The nodes whose validator clients sign only full blocks.
+    /// Returns the display names of the operators whose nodes run with `--full-blocks`, because their validator clients cannot sign blinded
+    /// blocks.
     pub(super) fn full_block_nodes(&self) -> Vec<String> {
         self.operators(&self.metrics.full_block_nodes)
     }
@@ -128,7 +133,8 @@ impl RunningNode {
         position.is_some_and(|position| self.status.verdict.has(Subject::Building(position)))
     }
 
-    /// Returns findings about the cluster's beacon nodes, worded as on the dashboard. Empty if the node has not reviewed them yet.
+    /// Returns the results that `phalanx check` shows about the health and client diversity of the cluster's beacon nodes, worded as on the
+    /// dashboard. Empty during the running node's first slot, before it has assessed them.
     pub(super) fn beacon_node_findings(&self) -> Vec<Finding> {
         let Some(nodes) = &self.status.beacon_nodes else { return Vec::new() };
         let mut findings = Vec::new();
@@ -163,12 +169,11 @@ impl RunningNode {
         findings
     }
 
-    /// Converts the running node's own diagnosis into findings for `phalanx check`. They are failures only if the node cannot do its
-    /// duties.
+    /// Converts the running node's own diagnosis into results for `phalanx check`. Its problems are warnings at most, unless the node says
+    /// that it cannot do its duties. Returns an empty list if the node's release is too old to say whether it can.
     ///
-    /// `failing` names the beacon nodes whose probes have already failed. The node's findings about those are marked as duplicates.
-    ///
-    /// Returns nothing if the node's release is too old to report `is_working`, which determines the findings' severity.
+    /// `failing` names the beacon nodes whose failure `phalanx check` has already detected itself. Results about those are marked so that
+    /// the same failure is not shown twice.
     pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
         let Some(is_working) = verdict.is_working else { return Vec::new() };

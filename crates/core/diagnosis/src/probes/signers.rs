@@ -20,7 +20,8 @@ pub struct Signers {
 
 /// The probe result for one signer. An error explains why it cannot sign at all.
 pub enum Signer {
-    /// The node's keystores, with the validators whose key shares decrypt.
+    /// The node's local keystores. `Ok` holds the validators whose key shares could be decrypted. `Err` says why the keystores cannot be
+    /// used at all.
     Keystores(Result<BTreeSet<GroupKey>, String>),
     /// A remote signer.
     Remote(Result<RemoteSigner, String>),
@@ -44,12 +45,12 @@ pub enum Passwords {
     Beside {
         /// The number of keystores with a password file beside them.
         keystores: usize,
-        /// The total number of keystores.
+        /// The number of this node's keystores, with or without a password file.
         of: usize,
     },
     /// All keystores share one passphrase, which is stored beside them in the file at this path.
     PassphraseBeside(String),
-    /// All keystores share one passphrase, which is stored elsewhere.
+    /// All keystores share one passphrase, which is not stored next to them. So a copy of their directory does not expose the key shares.
     PassphraseApart,
 }
 
@@ -89,7 +90,8 @@ impl Signer {
         }
     }
 
-    /// Returns the finding for this signer. `covered` is the number of validators whose key shares any of the signers holds.
+    /// Returns the `phalanx check` result for this signer. `validators` is the number of validators in the cluster. `covered` is how many
+    /// of them have a key share in at least one of the node's signers, including this one.
     fn finding(&self, covered: usize, validators: usize) -> Finding {
         let title = if matches!(self, Signer::Keystores(_)) { "keystores" } else { "remote signer" };
         let (keys, how, gap) = match self {

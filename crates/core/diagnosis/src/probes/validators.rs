@@ -6,22 +6,25 @@ use cluster::words::count;
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
 
-/// The results of the probes that depend on the validators' on-chain state. The default means that no probe applied.
+/// The results of the `phalanx check` tests that depend on the validators' on-chain state. `Validators::default()` means that none of these
+/// tests applied.
 #[derive(Debug, Default)]
 pub struct Validators {
     /// The number of active validators that the stopped node is failing to sign for. Zero if the node is running, or has never run.
     pub active_while_stopped: usize,
-    /// Whether the node was restored from a backup and has not finished its doppelganger check yet. For such a node, the check also passes
-    /// once enough peers attest with key shares from the same cluster lock. So it can finish without liveness requests.
+    /// Whether the node was restored from a backup and has not finished its doppelganger check yet.
+    ///
+    /// Such a node can finish the check even if no beacon node serves the validator liveness API. It is enough to see a threshold of peers
+    /// attest under the same cluster lock, which shows that the restored key shares are still in use.
     pub is_restored: bool,
-    /// Each beacon node's response to a liveness request, if a doppelganger check is pending.
+    /// Each beacon node's name, with its response to a validator liveness request. Empty unless a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,
 }
 
 /// The outcome of a liveness request to a beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
-    /// The beacon node tracks liveness.
+    /// The beacon node serves the validator liveness endpoint, which the doppelganger check needs.
     Served,
     /// The beacon node rejected the request with this HTTP status.
     Rejected(u16),

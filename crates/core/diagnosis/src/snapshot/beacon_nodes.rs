@@ -12,8 +12,8 @@ use crate::observations::Observations;
 use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode};
 
 impl BeaconNodes {
-    /// Builds the beacon node section. Returns `None` until the engine has reviewed the beacon nodes, which it does within a slot of
-    /// starting.
+    /// Builds the beacon node section of `/status.json`. Returns `None` until the duty engine has first reported on the beacon nodes'
+    /// health, which it does within a slot of startup.
     pub(super) fn of(observed: &Observations, peers: &[String], me: usize) -> Option<BeaconNodes> {
         let overview = observed.beacon_overview.as_ref()?;
         let name = |node: PeerIndex| peers.get(usize::from(node.0)).cloned().unwrap_or_default();
@@ -57,8 +57,10 @@ impl BeaconNodes {
         })
     }
 
-    /// Updates the text in `exposure` for a cluster with failed nodes. Removes the claim that no single client bug can stop the cluster,
-    /// which holds only while all nodes are working. Keeps the claim that no such bug can lock the cluster onto an invalid fork.
+    /// Corrects the client diversity summary in the status output. Call this when some cluster nodes are not working.
+    ///
+    /// The summary may make two claims about a bug in a single client: that it cannot stop the cluster, and that it cannot make the cluster
+    /// commit to an invalid fork. The first holds only while all nodes work, so this removes it.
     pub(super) fn note_failed_nodes(&mut self) {
         for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
             words::NO_WRONG_FORK.clone_into(line);

@@ -1,4 +1,5 @@
-//! The subjects of findings. External programs identify findings and alerts by the subjects' names, so the names must never change.
+//! Identifies what each diagnostic finding is about, such as an offline peer or a full disk. External programs match findings and alerts by
+//! these subjects' names, so the names must never change.
 
 use duty::DutyKind;
 use serde::{Deserialize, Serialize};
@@ -9,13 +10,13 @@ use crate::risk::{Degradation, Risk, StoredFile};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub enum Subject {
-    /// The brake has stopped this node from signing, because a validator was slashed.
+    /// This node has stopped signing for all validators as a precaution (the brake), because one of them was slashed.
     Brake,
     /// A validator is slashed.
     Slashed,
-    /// This node's lock may be outdated.
+    /// This node's cluster lock may be outdated. So many peers use a different one that at least one of them must be honest.
     OwnLock,
-    /// The key shares are going to expire, and the node has no new ones.
+    /// A cluster change has set a last epoch in which this node's key shares may sign, and the node has no new shares to continue with.
     SharesEnd,
     /// The cluster is down, because too few nodes are working.
     Standstill,
@@ -34,7 +35,8 @@ pub enum Subject {
     Relayed,
     /// The other nodes can reach a quorum only because this node forwards their messages.
     Relaying,
-    /// No attestation has succeeded in recent epochs.
+    /// The finding is about the cluster missing attestations. It is raised if all recent attestations were missed. When no reward data is
+    /// available, it is also raised if fewer than 98% of at least 100 recent attestations succeeded.
     Duties,
     /// The validators are earning much less than they could.
     Rewards,
@@ -42,7 +44,7 @@ pub enum Subject {
     Fees,
     /// The fee recipient of a Lido validator is not Lido's rewards vault.
     LidoFees,
-    /// Blocks are built without the builders' bids.
+    /// The problem is that blocks are being built without bids from builders, which may cost fees.
     Bids,
     /// Most peers use builders, but this node is not configured to.
     BuilderSetting,
@@ -50,7 +52,7 @@ pub enum Subject {
     Fork,
     /// The beacon nodes disagree about a fork.
     ForkSchedule,
-    /// Something is not ready for the Gloas fork, and will lose money after it.
+    /// A component or setting is not ready for the Gloas fork, so the validators may miss duties or lose fees after it.
     Gloas,
     /// A signed exit is not being included on chain.
     Exit,
@@ -74,15 +76,17 @@ pub enum Subject {
     SyncCommittee,
     /// A peer is offline or unable to do its duties.
     Peer(usize),
-    /// A node is not signing.
+    /// The node with this peer index is connected, but did not sign the latest attestations.
     PeerSigning(usize),
     /// One of this node's beacon nodes is not healthy.
     BeaconNode(usize),
-    /// One of this node's beacon nodes failed to build a good block on its last request.
+    /// The beacon node at this index in the node's configuration failed its latest block request. It returned no block, was too slow, or
+    /// returned a block that was empty or had the wrong fee recipient.
     Building(usize),
     /// One of this node's beacon nodes did not accept the latest block or payload.
     Publishing(usize),
-    /// The node at this position failed to sign the last time that it had a rare duty, such as a block proposal.
+    /// The node with this peer index did not contribute its partial signature the last time that the cluster had an infrequent duty. Such
+    /// duties are blocks, payloads, payload attestations and sync committee messages.
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
@@ -91,11 +95,11 @@ pub enum Subject {
     Degradation(Degradation),
     /// Duties of this kind are being missed.
     Loss(DutyKind),
-    /// An ongoing risk that no missed duty would reveal.
+    /// An ongoing problem that can go unnoticed while duties succeed, such as a second node running with this node's identity key.
     Risk(Risk),
-    /// The result of a `phalanx check` probe.
+    /// The generic subject for results of `phalanx check` tests that have no subject of their own.
     Probe,
-    /// Something that `phalanx check` cannot test safely.
+    /// `phalanx check` has not tested block production, because a test request to a beacon node could disrupt a real proposal.
     Untested,
     /// `phalanx check` found that the node is still starting, and is not working yet.
     Starting,
@@ -106,8 +110,8 @@ pub enum Subject {
     Unknown,
 }
 
-/// Returns every subject that a finding can have, with its external name. Variants that carry an index, such as that of a peer or beacon
-/// node, are built with `position`. The names do not depend on it.
+/// Returns each kind of problem (`Subject`) with the name that identifies it in JSON and alerts. Variants that carry an index, such as that
+/// of a peer or beacon node, are built with `position`. The names do not depend on it.
 fn names(position: usize) -> [(Subject, &'static str); 67] {
     [
         (Subject::Brake, "brake"),
@@ -181,7 +185,8 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
 }
 
 impl Subject {
-    /// Returns the subject's name, without the index of a peer or beacon node.
+    /// Returns the stable name that identifies this kind of finding in JSON and alerts, such as `beacon_node`. It omits the index of the
+    /// peer or beacon node.
     pub fn name(self) -> &'static str {
         let names = names(self.position().unwrap_or(0));
         names.into_iter().find(|(subject, _)| *subject == self).map_or("unknown", |(_, name)| name)

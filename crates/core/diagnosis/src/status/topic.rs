@@ -43,7 +43,8 @@ impl Topic {
         }
     }
 
-    /// Returns the row of `phalanx check` that shows a running node's finding about `subject`.
+    /// Returns the heading under which `phalanx check` lists a problem of kind `subject` that the running node has reported. For example, a
+    /// full disk goes under "Machine".
     pub fn of(subject: Subject) -> Topic {
         use Subject::*;
 

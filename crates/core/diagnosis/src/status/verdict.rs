@@ -20,7 +20,8 @@ pub struct Verdict {
     pub state: ClusterState,
     /// The verdict in one line.
     pub title: String,
-    /// The facts behind the title, one per line.
+    /// The supporting details for the headline in `title`, such as the validators' states and recent attestations. Each entry is one line
+    /// of text.
     pub facts: Vec<String>,
     /// The help text of each finding, most urgent first. When the CLI of an earlier release queries this node, it shows these texts instead
     /// of the findings.
@@ -43,10 +44,11 @@ pub struct Verdict {
     /// The current problems, costliest first.
     #[serde(rename = "troubles")]
     pub problems: Vec<Finding>,
-    /// Pending operator actions that are not faults, such as an approval or a backup. `None` up to release 0.5.0.
+    /// Things that the operator has to do although nothing is wrong, such as approving a cluster change or making a backup. `None` if the
+    /// status comes from a node that runs release 0.5.0 or earlier.
     pub tasks: Option<Vec<Finding>>,
-    /// The readiness for the Gloas fork. The last entry of `facts` gives the same information as text. A node that runs 0.6.0 or earlier
-    /// does not send this field, and counts as untested.
+    /// Whether the checks for the Gloas fork have passed. The last line of this struct's `facts` field says the same as text. Defaults to
+    /// `ForkReadiness::Untested` if the status comes from a node that runs release 0.6.0 or earlier.
     pub gloas: crate::gloas::ForkReadiness,
     /// The Gloas fork's date and readiness, formatted for display. `None` up to release 0.7.0.
     pub gloas_text: Option<String>,
@@ -77,7 +79,9 @@ impl Verdict {
         self.margin.able.saturating_sub(is_able.into()) >= self.margin.needed && !self.has(Subject::Relaying)
     }
 
-    /// Whether the node's key shares will expire unless the operator acts.
+    /// Whether this node will stop signing unless the operator intervenes, for example by copying in the new cluster lock. That happens if
+    /// a cluster change has set a last epoch for its key shares, and it cannot switch to new ones by itself. A planned stop, such as after
+    /// `phalanx edit` or this operator's removal, does not count.
     pub fn has_stop_ahead(&self) -> bool {
         self.problems.iter().any(|finding| finding.key == Subject::SharesEnd && finding.level == Level::Wrong)
     }
@@ -114,7 +118,7 @@ pub struct Finding {
     pub consequence: String,
     /// What the operator should do next.
     pub step: String,
-    /// The next step as a value that code can match on.
+    /// What the operator should do about this problem, as an enum that code can match on. The `step` field has the same advice as text.
     #[serde(skip)]
     pub action: Step,
     /// The slot of the failure, if this finding is about a past failure. The node keeps such a finding until a later attempt succeeds or
@@ -135,14 +139,15 @@ pub struct Finding {
     /// The row of `phalanx check` that shows the finding.
     #[serde(skip)]
     pub topic: Topic,
-    /// A short summary for `phalanx check`, such as `3 of 3 connected`. Checks that pass produce findings too, and the row for `topic`
-    /// shows their summaries if it has no warning or failure. Empty if there is nothing worth mentioning.
+    /// A short summary of a passed check, such as `3 of 3 connected`. `phalanx check` prints it under the heading `topic`, unless that
+    /// heading has a warning or failure to show. Empty if there is nothing worth mentioning.
     #[serde(skip)]
     pub brief: String,
 }
 
 impl Finding {
-    /// Creates a finding whose title also serves as its cause.
+    /// Creates a finding (one diagnosed problem) with the one-line summary `title`. The `cause` field repeats that summary, unless the
+    /// caller sets a separate cause with `because`.
     pub(crate) fn new(
         key: Subject,
         level: Level,
@@ -217,13 +222,15 @@ impl From<String> for Level {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClusterState {
-    /// This node, or a peer that the cluster needs, has just started and is still waiting to sign.
+    /// This node, or a peer without which there is no quorum, has just started and cannot sign yet. For example, it may still be connecting
+    /// or running its startup safety checks.
     Starting,
     /// The cluster could work, but has no duties yet, or none any more.
     Idle,
     /// The cluster is performing its duties.
     Working,
-    /// This node is not ready, or the cluster is down.
+    /// Either this node is unable to sign, or too few nodes are working for the cluster to sign. In the first case, the other nodes may
+    /// still be performing the duties.
     Stopped,
     /// A state from another release that this one does not recognise.
     #[default]
@@ -231,7 +238,7 @@ pub enum ClusterState {
     Unknown,
 }
 
-/// The node counts that determine how many more failures the cluster can tolerate.
+/// How many nodes are able to sign and how many are needed. The difference is the number of further failures that the cluster can tolerate.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Margin {
@@ -239,7 +246,7 @@ pub struct Margin {
     pub nodes: usize,
     /// The number of nodes that are able to sign.
     pub able: usize,
-    /// The number of nodes that are starting, and will be able to sign without intervention.
+    /// The number of nodes that have just started and cannot sign yet, but will without intervention. They are not counted in `able`.
     pub starting: usize,
     /// The number of nodes needed for a signature.
     pub needed: usize,
@@ -247,7 +254,7 @@ pub struct Margin {
     pub text: String,
 }
 
-/// The verdict on one node.
+/// Whether one of the cluster's nodes can sign, and if not, why.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeVerdict {
@@ -265,11 +272,13 @@ pub struct NodeVerdict {
 pub enum NodeState {
     /// The node is able to sign.
     Able,
-    /// The node has just started and may not sign yet, or the reporting node has just started and is still connecting to it.
+    /// The node is briefly unavailable because it is starting or shutting down. Also used for a peer that the local node has not reached
+    /// yet, just after its own start.
     Starting,
     /// The reporting node has no connection to the node.
     Disconnected,
-    /// The node runs a different cluster lock from the reporting node. One of the two is missing the key shares of the current lock.
+    /// The peer and the local node use different cluster locks, the files that list the cluster's operators and public keys. So one of the
+    /// two nodes does not have the cluster's current key shares.
     OtherLock,
     /// The connection to the node is open, but it does not respond to pings.
     Silent,

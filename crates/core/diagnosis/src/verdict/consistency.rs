@@ -63,7 +63,7 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
     ],
 ];
 
-/// Pairs of phrases that must never appear in the same verdict.
+/// Pairs of phrases that contradict each other. The status text that `diagnose` produces must never contain both phrases of a pair.
 const CONTRADICTIONS: [(&str, &str); 14] = [
     ("Healthy", "0 of "),
     ("Healthy", "are being missed"),

@@ -70,7 +70,8 @@ impl LockDraft {
         }
     }
 
-    /// Returns `SignedObject::Deposits(i)` for each index `i` in the list of deposit amounts.
+    /// Returns the batches of deposit messages to sign: one `SignedObject::Deposits` for each deposit amount, covering all new validators.
+    /// Empty if there are no new validators.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
         // `messages` has one entry per validator. Every new validator has one deposit for each amount, so count the first validator's
         // deposits.

@@ -63,10 +63,10 @@ impl Stage {
 }
 
 impl Plan {
-    /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this ceremony's stages.
+    /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this key ceremony's stages.
     ///
-    /// Not every ceremony has every stage. For example, a resharing signs no deposits. For such a stage, this returns its position in a
-    /// ceremony that generates new keys (`Stage::step`).
+    /// A resharing skips some stages, such as signing deposits. For a skipped stage, this falls back to `Stage::step`: its position in the
+    /// full list of stages, as used when generating new keys.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

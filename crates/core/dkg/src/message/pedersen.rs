@@ -24,18 +24,21 @@ pub struct PedersenKeys {
 pub enum PedersenMessage {
     /// A dealer's shares, encrypted for each member.
     Deals(Deals),
-    /// Which dealers' shares a member accepts.
+    /// The sender's report on the secret shares that it received in `Deals` messages: for each operator that dealt one, whether it was
+    /// valid.
     Responses(Responses),
     /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
-    /// The public key of the sender's new share of one validator. The message does not name the validator, so the receiver compares the key
-    /// with the keys that it expects.
+    /// The public key of the sender's new share of one validator. The message does not name the validator, so the receiver matches the key
+    /// against those that it expects.
     ///
-    /// A departing operator gets no new shares, and sends `None` once per validator instead. The receiver only counts those messages.
+    /// A departing operator gets no new shares, and sends `None` once per validator, in order. By counting these, the receiver knows which
+    /// validator the sender has reached.
     ShareKey(Option<[u8; 48]>),
 }
 
-/// A dealer's shares for one validator.
+/// The secret shares that one operator (the dealer) distributes to the others in Pedersen key generation or resharing, for one validator.
+/// Each recipient combines the dealers' shares into its own key share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deals {
     /// The dealer's position in the old cluster, from 0.
@@ -46,14 +49,15 @@ pub struct Deals {
     pub commitment: Vec<[u8; 48]>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// The signature by the dealer's ephemeral key.
+    /// The sender's signature over this message's digest, made with the temporary key that it generated for this key ceremony.
     pub signature: [u8; 96],
 }
 
 /// A dealer's share for one member, encrypted to that member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deal {
-    /// The member that receives the share. The value is the member's new share number minus one.
+    /// The zero-based index of the operator that receives this share. It is one less than that operator's key share number in the new
+    /// cluster, since share numbers start at 1.
     pub member: u32,
     /// The share, encrypted with ECIES: an ephemeral public key (48 bytes), the ciphertext (32 bytes) and the authentication tag (16
     /// bytes).
@@ -63,13 +67,14 @@ pub struct Deal {
 /// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
-    /// The operator that reports on the shares it has received. It is identified by its share number in the new cluster, minus one.
+    /// The zero-based index of this message's sender, who received the secret shares and checked them. It is one less than the sender's key
+    /// share number in the new cluster, since share numbers start at 1.
     pub member: u32,
     /// For each dealer (an operator that hands out shares), whether its share was valid.
     pub responses: Vec<Response>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// The signature by the member's ephemeral key.
+    /// The sender's signature over the hash of this message's other fields, made with its ephemeral key for this key ceremony.
     pub signature: [u8; 96],
 }
 
@@ -82,7 +87,8 @@ pub struct Response {
     pub is_right: bool,
 }
 
-/// The shares that a dealer reveals after complaints.
+/// The secret shares that their sender (the dealer) reveals to all operators, after the recipients complained that they were invalid.
+/// Everyone can then check them against the dealer's commitment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Justifications {
     /// The dealer's position in the old cluster, from 0.
@@ -98,9 +104,10 @@ pub struct Justifications {
 /// A share that a dealer reveals in response to a member's complaint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Justification {
-    /// The member that complained, identified by its new share number minus one.
+    /// The zero-based index of the operator that reported this secret share as invalid. It is one less than that operator's key share
+    /// number in the new cluster, since share numbers start at 1.
     pub member: u32,
-    /// The share, big-endian.
+    /// The disputed secret share that was dealt to `member`, unencrypted, as a big-endian integer.
     pub share: [u8; 32],
 }
 
@@ -127,7 +134,8 @@ impl PedersenMessage {
 }
 
 impl Deals {
-    /// Returns the hash that the dealer signs. The deals are hashed in the order of their members' numbers.
+    /// Returns the hash that this message's sender signs, which covers every field except `signature`. The encrypted shares are sorted by
+    /// recipient index before hashing.
     pub(crate) fn digest(&self) -> Digest {
         let mut deals: Vec<&Deal> = self.deals.iter().collect();
         deals.sort_by_key(|deal| deal.member);
@@ -144,7 +152,8 @@ impl Deals {
 }
 
 impl Responses {
-    /// Returns the hash that the member signs. The responses are hashed in the order of their dealers' numbers.
+    /// Returns the hash of this message, which its sender signs. The entries of `responses` are hashed in order of their `dealer` field, so
+    /// their order in the list does not matter.
     pub(crate) fn digest(&self) -> Digest {
         let mut responses = self.responses.clone();
         responses.sort_by_key(|response| response.dealer);
@@ -158,7 +167,8 @@ impl Responses {
 }
 
 impl Justifications {
-    /// Returns the hash that the dealer signs. The revealed shares are hashed in the order of their members' numbers.
+    /// Returns the hash that this message's sender signs, which covers every field except `signature`. The disputed secret shares that the
+    /// message reveals are sorted by recipient index before hashing.
     pub(crate) fn digest(&self) -> Digest {
         let mut justifications = self.justifications.clone();
         justifications.sort_by_key(|justification| justification.member);

@@ -122,7 +122,8 @@ impl Instance {
         self.received.verify_and_store((plan, ceremony_keys, self.validator), from, message)
     }
 
-    /// Advances as far as the received messages allow: sends our responses, reveals disputed shares, and finally computes the keys.
+    /// Advances one validator's key generation as far as the received messages allow. This node first reports which of the secret shares it
+    /// received are valid. It then reveals any shares that it sent and whose recipients rejected them. Finally, it computes the keys.
     pub(super) fn advance(
         &mut self,
         plan: &Plan,
@@ -301,7 +302,8 @@ impl Instance {
         &self.sent
     }
 
-    /// Whether a deal or a response of `peer` has arrived, which shows that the peer has started on this validator.
+    /// Whether `peer` has begun the DKG for this validator's key. True once it has sent either its encrypted shares (a deal) or its
+    /// verdicts on the shares that it received (a response).
     pub(super) fn has_received(&self, peer: PeerIndex) -> bool {
         self.received.deals.of(peer).is_some() || self.received.responses.of(peer).is_some()
     }

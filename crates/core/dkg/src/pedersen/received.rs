@@ -1,4 +1,5 @@
-//! The messages of all operators for one validator, including our own. Each message is checked when it arrives.
+//! Verifies and stores the Pedersen DKG messages for one validator's key: the dealt shares, complaints about them, and the replies to those
+//! complaints. This node's own messages are stored too.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ pub(super) struct CeremonyKeys {
 #[derive(Debug, Default)]
 pub(super) struct Received {
     pub(super) deals: PerOperator<Recorded<ReceivedDeal>>,
-    /// Each member's response, reduced to the list of dealers that the member accuses.
+    /// For each share recipient, the dealers that it accuses of sending it an invalid share or none.
     pub(super) responses: PerOperator<Recorded<Vec<PeerIndex>>>,
     /// The shares that accused dealers have revealed.
     pub(super) justifications: PerOperator<Recorded<RevealedShares>>,
@@ -41,7 +42,8 @@ pub(super) struct ReceivedDeal {
     pub(super) share: Option<SecretKey>,
 }
 
-/// Revealed shares, by member number.
+/// The secret shares that a dealer has revealed to answer complaints that they were invalid or missing. The key is the recipient's
+/// zero-based position in the new cluster.
 pub(super) type RevealedShares = BTreeMap<u32, [u8; 32]>;
 
 impl Received {
@@ -86,7 +88,7 @@ impl Received {
         Ok(())
     }
 
-    /// The accused dealers, each with the members that accuse it.
+    /// Maps each dealer that is accused of sending an invalid share, or none, to the operators that accuse it.
     pub(super) fn accusations(&self) -> BTreeMap<PeerIndex, Vec<PeerIndex>> {
         let mut accusations: BTreeMap<PeerIndex, Vec<PeerIndex>> = BTreeMap::new();
         for (member, response) in self.responses.iter() {
@@ -185,7 +187,8 @@ fn own_share(
     ecies::decrypt(&deal.sealed, decryption_key).filter(|share| commitment.confirms(share_index, share))
 }
 
-/// Returns the dealers that `responses` complains about. A missing approval also counts as a complaint.
+/// Returns the dealers (the operators that distribute shares) from which `from` says that it got no valid share. `responses` should hold a
+/// verdict on each dealer, and a missing verdict also counts as a complaint.
 fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result<Vec<PeerIndex>, Cause> {
     let dealers = plan.dealers();
     let is_dealer = |dealer: u32| dealers.iter().any(|known| u32::from(known.0) == dealer);
@@ -203,7 +206,8 @@ fn read_responses(plan: &Plan, from: PeerIndex, responses: &Responses) -> Result
     Ok(dealers.into_iter().filter(|dealer| !is_approved(*dealer)).collect())
 }
 
-/// Returns the number that identifies a member in messages: its share number minus one. Returns `u32::MAX` if the operator is not a member.
+/// Returns the operator's position, from 0, among those that hold a key share after the key ceremony. Pedersen messages identify share
+/// recipients by this number. Returns `u32::MAX` for an operator that gets no share.
 pub(super) fn member_number(plan: &Plan, member: PeerIndex) -> u32 {
     plan.share_of(member).map_or(u32::MAX, |share| u32::from(share.number()) - 1)
 }

@@ -46,13 +46,13 @@ pub enum Change {
     Reshare,
     /// Add operators after the existing ones.
     AddOperators(Vec<Enr>),
-    /// Remove operators.
+    /// Remove operators from the cluster, and give the remaining ones new shares of the same validator keys.
     RemoveOperators {
         /// The operators that leave.
         leaving: Vec<PeerIndex>,
         /// The leaving operators that still take part in the ceremony. They are needed if the remaining operators hold too few key shares.
         helping: Vec<PeerIndex>,
-        /// The signing threshold of the new cluster. `None` selects the quorum of the remaining operators.
+        /// The signing threshold of the new cluster. `None` selects the lowest safe value, ⌈2n/3⌉ for n remaining operators.
         threshold: Option<u8>,
     },
     /// Replace an operator. The operator that leaves does not take part in the ceremony.
@@ -75,7 +75,7 @@ pub enum Compatibility {
     WithCharon,
 }
 
-/// Why a change is impossible.
+/// Why a requested change to a running cluster is impossible, such as adding validators, removing an operator or resharing the keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum ChangeError {
@@ -93,7 +93,7 @@ pub enum ChangeError {
     TooFewShares {
         /// The number of old operators that take part.
         present: usize,
-        /// The old threshold.
+        /// The minimum number of existing operators that must take part. It equals the cluster's signing threshold before the change.
         needed: u8,
     },
     /// The threshold is too low to be safe, or so high that every operator would have to sign.
@@ -105,7 +105,8 @@ pub enum ChangeError {
         /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
     },
-    /// With the added operators the cluster needs a higher threshold, but Charon cannot raise it.
+    /// Adding these operators requires a higher signing threshold. But Charon nodes may take part in the key ceremony, and they keep the
+    /// old threshold when adding operators.
     KeptThreshold {
         /// The number of operators after the change.
         operators: usize,
@@ -171,7 +172,11 @@ impl Explain for ChangeError {
 }
 
 impl Change {
-    /// Returns the new lock's definition, and the operators that would contribute old shares. Assumes that all nodes run Phalanx.
+    /// Returns the cluster definition that would result from this change, and the existing operators that would take part in its key
+    /// ceremony.
+    ///
+    /// Assumes that all nodes run Phalanx. With Charon nodes, the change may still fail, because Charon cannot raise the threshold when
+    /// operators are added.
     ///
     /// # Errors
     /// The change is impossible.
@@ -226,7 +231,8 @@ impl Plan {
     }
 }
 
-/// The definition that a change produces, and the operators' roles in its ceremony.
+/// The planned result of changing a cluster's operators, validators or key shares. Holds the new cluster definition, and lists which
+/// operators take part in the key ceremony, which are joining, and which receive key shares.
 struct Outcome {
     new_definition: Definition,
     nodes: BTreeMap<PeerIndex, Operator>,

@@ -12,23 +12,25 @@ use crate::{BeaconNodeId, FetchInfo, Value};
 pub(crate) struct FanOut {
     /// When this node started to query its beacon nodes in parallel. `None` once a response was chosen, or none could be obtained.
     pub(crate) since: Option<Time>,
-    /// When to reconsider which beacon node to query or whose response to use, even if no further response has arrived.
+    /// When to reassess the requests for the duty's block or attestation data, even if no further response has arrived. The node may then
+    /// query another beacon node, or settle for a response that it has.
     pub(crate) check_at: Option<Time>,
     requests: BTreeMap<BeaconNodeId, Request>,
 }
 
-/// The latest request to one beacon node.
+/// The latest request to one beacon node for a duty's block or attestation data.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) at: Time,
     /// The head that the beacon node had announced when the request was sent.
     pub(crate) head: Option<Root>,
-    /// The number of requests sent to this beacon node in the current fan-out.
+    /// The number of requests sent to this beacon node since this node last began querying its beacon nodes in parallel for the duty
+    /// (`FanOut::open`).
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// The beacon node's latest response in the current fan-out. One fan-out may query a beacon node several times. The response is kept
-    /// while such a repeat request is in flight, and also if it fails.
+    /// The latest successful response from the beacon node that this request was sent to, within the current fan-out (one parallel query of
+    /// several beacon nodes). If that beacon node is queried again, the response is kept until a new one arrives.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 

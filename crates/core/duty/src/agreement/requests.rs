@@ -1,23 +1,25 @@
-//! Tracks the requests for missing values in one consensus instance: those sent to peers, and those received from them.
+//! Tracks requests for consensus values, such as blocks or attestation data, that a node knows only by the hash in a consensus message.
+//! Covers one duty's requests to peers and from them.
 
 use std::collections::BTreeMap;
 
 use qbft::{Hash, PeerIndex, Time};
 
-/// How many times a node requests one value from each peer. A peer may have voted for a value before it had the value itself.
+/// How many times a node asks each peer for a consensus value, such as a block, of which it has only the hash. Once is not enough, because
+/// a peer may have voted for the hash before it received the value.
 const PASSES: u8 = 3;
 
 /// How long to wait before requesting a missing consensus value again, after every peer was asked in turn and none returned it.
 const BETWEEN_PASSES_MS: i64 = 1_000;
 
-/// A peer that requests one value this many times is reported as flooding.
+/// A peer that requests the same consensus value (such as a block) this many times on one connection is reported as flooding.
 ///
-/// An honest peer asks each node up to `PASSES` times before the decision, and as often after it. Its requests may arrive twice after a
-/// reconnection. That makes 4 × `PASSES`, and the limit is twice that.
+/// An honest peer sends at most `PASSES` requests before consensus decides, and `PASSES` more afterwards. Each may arrive twice after a
+/// reconnection. The limit is twice that total of 4 × `PASSES`.
 const TOO_MANY: u8 = 8 * PASSES;
 
-/// Tracks one consensus instance's requests for missing values, both to and from peers. Its size is bounded by the number of values that
-/// the instance's votes may refer to.
+/// Tracks one duty's requests, to and from peers, for consensus values (such as blocks) that a node knows only by hash. Memory use is
+/// bounded, because a duty's consensus messages may refer to only a limited number of hashes.
 #[derive(Debug, Default)]
 pub(crate) struct ValueRequests {
     wanted: BTreeMap<Hash, Wanted>,
@@ -27,25 +29,26 @@ pub(crate) struct ValueRequests {
 
 #[derive(Debug, Default)]
 struct Wanted {
-    /// When to request this missing consensus value from the next peer. `None` once the peers have each been asked `PASSES` times.
+    /// When to ask the next peer for the consensus value, such as a block, of which this node has only the hash. `None` once every peer has
+    /// been asked the maximum number of times (`PASSES`).
     retry_at: Option<Time>,
     /// The peers that have been asked for the missing value in the current pass. A pass asks each peer once, in turn.
     requested: Vec<PeerIndex>,
     passes: u8,
 }
 
-/// The next step in fetching a missing value from peers.
+/// The next step in fetching a consensus value, such as a block, from peers when this node has only its hash.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Search {
     /// Ask this peer for the missing consensus value.
     Request(PeerIndex),
-    /// The value was requested once from each of these peers, and none has sent it.
+    /// Each of these peers was asked once for the data behind a hash in a consensus message, and none has sent it.
     NoResponse(Vec<PeerIndex>),
-    /// No request for the missing value is due yet.
+    /// Do not send a request to any peer now.
     Wait,
 }
 
-/// How to handle a peer's request for a value.
+/// How to handle a peer's request for the data, such as a block, behind a hash in a consensus message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
     Send,
@@ -54,7 +57,8 @@ pub(crate) enum Reply {
 }
 
 impl ValueRequests {
-    /// Schedules the first request for the value at `at`, unless the value is already being fetched.
+    /// Starts fetching the consensus value (such as a block) with this `hash` from peers. The first request is due at `at`. Does nothing if
+    /// it is already being fetched.
     pub(crate) fn want(&mut self, hash: Hash, at: Time) {
         self.wanted.entry(hash).or_insert_with(|| Wanted { retry_at: Some(at), ..Wanted::default() });
     }
@@ -63,28 +67,29 @@ impl ValueRequests {
         self.wanted.contains_key(hash)
     }
 
-    /// Stops fetching the values for which `keep` returns false.
+    /// Stops fetching from peers each consensus value (such as a block) for whose hash `keep` returns false.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Hash) -> bool) {
         self.wanted.retain(|hash, _| keep(hash));
     }
 
-    /// Stops fetching all values except the decided one.
+    /// Stops fetching consensus values (such as blocks) from peers, except the one that consensus has decided on, whose hash is `decided`.
     ///
-    /// If every peer has already been asked for the decided value without success, that search is reset so that it can start over. Another
-    /// attempt is worthwhile, because after a decision f + 1 honest nodes have the value.
+    /// If every peer has already been asked for that value without success, its search is reset so that it can start over. Another attempt
+    /// is worthwhile, because a decision means that several honest nodes have the value: f + 1, where f is the number of faulty nodes
+    /// tolerated.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
-    /// Returns each missing value, with the peers that were asked for it and have not delivered it in time. Omits a value once every peer
-    /// has been asked for it without success.
+    /// Returns the hash of each consensus value (such as a block) that is being fetched from peers, with the peers that did not deliver it
+    /// in time. Omits a value once every peer has been asked for it without success.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
         first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))
     }
 
-    /// Makes the first request for each missing value due at `now`. Call this when there is no point in waiting any longer for the values
-    /// to arrive unrequested.
+    /// Brings forward to `now` the first request for each consensus value (such as a block) of which this node has only the hash. Call this
+    /// when peers are no longer expected to send the values unasked.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in
             self.wanted.values_mut().filter(|wanted| wanted.requested.is_empty() && wanted.passes == 0)
@@ -99,8 +104,10 @@ impl ValueRequests {
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()
     }
 
-    /// Chooses the peer to ask next for the missing value `hash`: the first of `candidates` that has not been asked in the current pass
-    /// over the peers. The request to the following peer is due at `again_at`.
+    /// Chooses the next peer to ask for the consensus value (such as a block) with this `hash`. The `candidates` are asked one at a time,
+    /// in order, and the next one's turn comes at `again_at`.
+    ///
+    /// Once all have been asked, the search pauses and starts over, until each has been asked `PASSES` times.
     pub(crate) fn search(
         &mut self,
         hash: &Hash,
@@ -126,7 +133,8 @@ impl ValueRequests {
         if wanted.passes == 1 { Search::NoResponse(requested) } else { Search::Wait }
     }
 
-    /// Resets the requests to and from the peer, because they or their responses may have been lost with the previous connection.
+    /// Forgets which consensus values this node and `peer` have requested from each other, so that both can request them again. The
+    /// requests or their responses may have been lost with the previous connection.
     pub(crate) fn reconnect(&mut self, peer: PeerIndex, now: Time) {
         self.received.retain(|(from, _), _| *from != peer);
         for wanted in self.wanted.values_mut() {
@@ -135,7 +143,8 @@ impl ValueRequests {
         }
     }
 
-    /// Counts a peer's request for a value that this node has, and returns how to handle it.
+    /// Decides how to handle a peer's request for the consensus value (such as a block) with this `hash`, which this node has. Counts the
+    /// request, so that a peer that repeats it too often is ignored and eventually reported as flooding.
     pub(crate) fn reply(&mut self, peer: PeerIndex, hash: Hash) -> Reply {
         let count = self.received.entry((peer, hash)).or_default();
         *count = count.saturating_add(1);

@@ -2,26 +2,29 @@
 
 use qbft::{Hash, Round, Time};
 
-/// The maximum number of times that the timeout for skipping a round doubles. A longer timeout would have no effect, because even the slow
-/// QBFT round timer would end the round first.
+/// The maximum number of times that the timeout for skipping a consensus round doubles. A longer timeout would have no effect: QBFT's own
+/// round timer would end the round first, even when that timer is slowed down for a high-latency network.
 const MOST_DOUBLINGS: u32 = 10;
 
-/// Tracks how long a node waits in each round of one consensus instance before it requests to skip the round.
+/// Tracks how long a node waits for progress in each round of one consensus instance. After that, it asks its peers to move on to a later
+/// round without waiting for the QBFT round timer.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
-    /// Whether this node asks its peers to skip rounds that time out.
+    /// Whether this node asks its peers to skip consensus rounds that time out.
     ///
-    /// Skipping needs the fast protocol, but once on, it stays on for the instance even if a Charon-only peer connects. QBFT deadlines are
-    /// absolute, so after several skips the current round's deadline is far away. If skipping turned off, any peer could stall the cluster
-    /// until then by claiming to be Charon-only.
+    /// Skipping extends the protocol of Charon (Obol's distributed validator client), so it is not turned on while a peer that lacks the
+    /// extension is connected. Once on, it stays on for this consensus instance, even if such a peer connects.
+    ///
+    /// Each QBFT round has a fixed deadline, so after several skips the current round's deadline is far away. If skipping could turn off,
+    /// any peer could stall the cluster until that deadline by claiming to lack the extension.
     pub(crate) is_on: bool,
     /// When this node will give up on the current round and ask its peers to skip it. The deadline is recomputed before the node acts on
     /// it, because a new round or proposal restarts the timeout.
     pub(crate) check_at: Option<Time>,
-    /// The current round and its proposal, and when this node first saw that combination.
+    /// The current round, the hash of its proposal if there is one, and when either last changed. The timeout is measured from that time.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How many doublings of the base timeout this instance starts with. This is carried over from earlier consensus instances of this kind
-    /// of duty.
+    /// How many times the base timeout is already doubled when this consensus instance starts. It comes from how long the last decided duty
+    /// of this kind needed, so that a slow network does not lose the same rounds again.
     remembered: u32,
     /// The number of rounds in which the timeout has expired.
     exhausted: u32,
@@ -36,20 +39,24 @@ impl RoundTimeout {
         RoundTimeout { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
     }
 
-    /// Returns the time since which the instance has been in this round with this proposal. A proposal restarts the timeout, so that a
-    /// slightly late leader is not skipped while the votes for its value are in flight.
+    /// Returns when the timeout started, first restarting it at `now` if `round` or `proposal` differs from the previous call.
+    ///
+    /// Restarting on a proposal gives the votes for it time to arrive, so that a slightly late leader is not skipped.
     pub(crate) fn unchanged_since(&mut self, round: Round, proposal: Option<Hash>, now: Time) -> Time {
         self.progress.take_if(|(known, _)| *known != (round, proposal));
         self.progress.get_or_insert(((round, proposal), now)).1
     }
 
-    /// Returns when the current timeout started, or `None` if that timeout does not belong to `round`.
+    /// Returns the time since which this node has been waiting for progress in `round`. If it waits too long, it asks its peers to skip the
+    /// round. Returns `None` if `round` is not the latest round that it has waited in.
     pub(crate) fn waiting_since(&self, round: Round) -> Option<Time> {
         self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
     }
 
-    /// Returns the timeout of the current round. It doubles each time that f + 1 rounds have timed out. One of those rounds had an honest
-    /// leader, so the timeout is probably too short.
+    /// Returns how long to wait before asking to skip the current round: the base timeout `first_ns`, with all doublings so far applied.
+    ///
+    /// It doubles after every f + 1 timeouts, where f is the number of faulty nodes tolerated. One of those rounds had an honest leader, so
+    /// the timeout is probably too short.
     pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
         first_ns.saturating_mul(1 << self.doublings())
     }
@@ -62,25 +69,23 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that the QBFT timer ended a round before this node's skip timeout did. The skip timeout is how long the node waits before it
-    /// asks its peers to skip a round.
+    /// Records that a round has reached its QBFT deadline.
     ///
-    /// If the skip timeout was running, it counts as expired. It doubles only after expiries, so it could otherwise never grow beyond the
-    /// QBFT round length.
+    /// This node also runs an adaptive *skip timeout*, after which it asks its peers to end a round early. The skip timeout doubles after
+    /// repeated expiries. If it is still running at the QBFT deadline, this counts as an expiry too. Otherwise the skip timeout would stop
+    /// growing once it was longer than a QBFT round.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
         }
     }
 
-    /// Returns the number of timeout doublings that the next instance starts with. `first_ns` is the base timeout, and `took_ns` is how
-    /// long the deciding round took.
+    /// Returns how many times the base timeout, `first_ns`, should be doubled for the next duty of this kind. The aim is the shortest
+    /// timeout that covers `took_ns`, the duration of the round that reached the decision. Earlier rounds that failed, as in an outage, are
+    /// ignored.
     ///
-    /// The result is the fewest doublings that cover `took_ns`, so rounds lost to an outage do not raise it. Two limits apply:
-    ///
-    /// - It drops by at most one per instance.
-    /// - It never exceeds this instance's current doublings, so a Byzantine leader cannot raise it by delaying its round to the last
-    ///   moment.
+    /// The starting timeout can at most halve from one duty to the next. It also never exceeds the current timeout, so a Byzantine leader
+    /// cannot raise it by delaying its round to the last moment.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

@@ -5,22 +5,23 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The minimum duration of strict validation is f + 1 times this, one period for each leader that it takes to include an honest one.
+/// Gives lagging beacon nodes time to catch up. For at least f + 1 times this duration, a node rejects proposals that conflict with its own
+/// beacon node's view.
 ///
-/// During that time, a node rejects values that conflict with its own beacon node's view. That gives lagging beacon nodes time to catch up
-/// before such differences are tolerated.
+/// The factor f + 1 is the number of round leaders needed to include an honest one, if f nodes are faulty.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsensusRules {
-    /// The order of leaders. Each instance shifts it by its slot and kind of duty.
+    /// The order in which nodes lead the rounds. Each duty starts at a different point in this order, computed from its slot and kind
+    /// (`Duty::leader_offset`).
     pub leaders: LeaderOrder,
     /// The length of a round in milliseconds.
     pub round_ms: u32,
     /// The extra time added to the rounds of a block proposal, because blocks are large.
     pub block_extra: Extra,
-    /// The newest protocol that this node supports.
+    /// Whether this node supports only Charon's consensus protocol, or also Phalanx's faster one.
     pub protocol: Protocol,
     /// Whether this node's validator client cannot sign blinded blocks. Leaders normally blind their blocks before sending them, but none
     /// does while such a node is connected.
@@ -30,7 +31,8 @@ pub struct ConsensusRules {
 /// The consensus protocols that a node supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// Only Charon's protocol, as in earlier releases: every message carries the values that it refers to, and only the timer ends rounds.
+    /// The node supports only the QBFT protocol of Obol's Charon client, as earlier Phalanx releases did. Every consensus message carries
+    /// the full data that it votes on, and a round that fails always runs until its timer expires.
     Charon,
     /// The node supports Phalanx's fast protocol as well as Charon's. It uses the fast protocol unless a connected peer supports only
     /// Charon's (docs/protocol/fast-protocol.md).
@@ -47,7 +49,8 @@ impl ConsensusRules {
         needs_full_blocks: false,
     };
 
-    /// The rules used by this release. The leader order and timer match Charon's, so that Phalanx and Charon nodes can share a cluster.
+    /// The consensus settings of this release, which enable Phalanx's faster protocol. The leader order and round timer stay the same as
+    /// Charon's, so that Phalanx and Charon nodes can share a cluster.
     pub const FAST: ConsensusRules = ConsensusRules { protocol: Protocol::Fast, ..ConsensusRules::CHARON };
 
     /// Returns the QBFT configuration for the duty's consensus instance.
@@ -61,8 +64,8 @@ impl ConsensusRules {
 
 /// Returns for how many rounds a node rejects values that conflict with its own beacon node's view.
 ///
-/// This is at least f + 1, so that one round has an honest leader. If rounds are shorter than `GRACE_PERIOD_MS`, more are needed to fill f
-/// + 1 such periods, because beacon nodes need that time to catch up.
+/// This is at least f + 1, where f is the number of faulty nodes tolerated, so that one round has an honest leader. The rounds must also
+/// last at least (f + 1) × `GRACE_PERIOD_MS` in total, so that lagging beacon nodes can catch up.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
@@ -71,16 +74,16 @@ pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
 /// Returns the time until which a node rejects values that conflict with its own beacon node's view, such as an attestation to an unknown
 /// head.
 ///
-/// This is the QBFT deadline of the last of the [`strict_rounds`]. It does not move if nodes end those rounds early.
+/// This is the scheduled end of the first [`strict_rounds`] consensus rounds. Skipping rounds does not move it.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns how much of a round must be left, when a quorum enters it, for its leader to count as having had a chance to propose. Validation
-/// may be relaxed after f + 1 such leaders.
+/// Returns the least time that a leader must be given for its round to count as a fair chance to propose. It is measured from when a quorum
+/// enters the round. A node relaxes validation once f + 1 leaders have had such a chance.
 ///
-/// This is slightly less than half a round, because an honest leader may get only half. A proposal extends its round, but does not move the
-/// deadlines of later rounds. So the next usable round can start with only half its time left, and its leader must still count.
+/// The result is a little under half a round, because an honest leader may get only half. Deadlines are fixed, so a round that was extended
+/// can eat into the next leader's time.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

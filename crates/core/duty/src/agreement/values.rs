@@ -6,52 +6,55 @@ use qbft::{Hash, Kind, Message, PeerIndex};
 
 use crate::{DutyFault, Reason, Value};
 
-/// Each peer's memory quota for consensus values, in bytes, summed over all undecided duties. A value is charged to the first peer that
-/// signed its hash. The quota fits two messages of the maximum size. An honest peer would exceed it only with blocks of many megabytes
-/// while no duty is being decided.
+/// The maximum bytes of consensus values, such as proposed blocks, that this node stores on behalf of one peer, across all undecided
+/// duties. A value counts against the first peer that signed a consensus message with its hash.
+///
+/// The quota fits two messages of the maximum size. An honest peer would exceed it only if very large blocks piled up because consensus had
+/// stalled.
 pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
 
-/// A peer that has introduced too many or too large values, and the limit that it exceeded.
+/// The error for a peer that has brought too many distinct values (such as blocks) into consensus, or too many bytes of them. A value
+/// counts against the first peer that signs its hash. Holds the peer and the limit that it exceeded.
 pub(crate) type Excess = (PeerIndex, DutyFault);
 
 /// The values that one consensus instance's messages refer to, and whether this node accepts each of them.
 #[derive(Debug)]
 pub(crate) struct ValueStore {
     entries: BTreeMap<Hash, Entry>,
-    /// The number and total size of the values charged to each peer. A value is charged to the first peer that signed its hash. Both totals
-    /// are limited, so that no peer can exhaust memory.
+    /// For each peer, the number and total size of the values that it was the first to refer to in a signed consensus message. Both totals
+    /// are limited, so that no peer can exhaust this node's memory.
     named: BTreeMap<PeerIndex, Named>,
     peers: usize,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// The value itself. `None` while only votes for it have arrived.
+    /// The data proposed for consensus, such as a block. `None` while this node knows only its hash, from consensus messages.
     value: Option<Value>,
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
     /// The peers that sent a message referring to this value while this node had only its hash, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The peer whose memory quota pays for the value when it arrives. Votes refer to a value by its hash, and this is the first peer that
-    /// signed such a vote while the value was missing.
+    /// The first peer that signed a consensus message with this value's hash while the value itself was missing. When the value arrives,
+    /// its size counts against that peer's limit, `MOST_NAMED_BYTES`.
     namer: Option<PeerIndex>,
     /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
-    /// True if a quorum had already prepared the value when this node first saw it proposed. In that case, `proposer` may not be the leader
-    /// that originally chose the value.
+    /// True if the first proposal that this node saw for the value already carried a quorum of PREPAREs from an earlier round. QBFT makes a
+    /// leader propose such a value again, so the leader in the `proposer` field may not be the one that chose it.
     is_inherited: bool,
 }
 
 #[derive(Debug, Default)]
 struct Named {
     values: usize,
-    /// The total encoded size of the values that count against this peer's quota, `MOST_NAMED_BYTES`. A value counts against the first peer
-    /// that signed its hash. Decoded copies double the actual memory use.
+    /// The total encoded size of the values that this peer was the first to refer to in a signed consensus message. It counts towards the
+    /// peer's limit, `MOST_NAMED_BYTES`. Each value is also stored decoded, so actual memory use is about twice this.
     bytes: usize,
 }
 
-/// Whether this node accepts a value.
+/// How far this node has got in validating a consensus value, such as a proposed block, and whether it may vote for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ValueStatus {
     /// The consensus instance has not requested validation of the value.
@@ -72,11 +75,12 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Stores the values attached to a consensus message, and charges each to a peer's memory quota.
+    /// Stores the values attached to a consensus message, within each peer's memory quota.
     ///
-    /// A value is charged to the peer that signed its hash, which `namer` looks up. If there is no such peer, the value is ignored. So the
-    /// message's sender, who can attach any values, cannot use up an honest peer's quota. `spent` holds each peer's quota usage across all
-    /// duties, in bytes.
+    /// `namer` maps a value's hash to the peer that signed a vote for it. The value counts against that peer's quota, and is ignored if
+    /// there is no such peer. So the message's sender cannot use up an honest peer's quota by attaching arbitrary values.
+    ///
+    /// `spent` holds the bytes that each peer has already used, across all duties.
     pub(crate) fn keep(
         &mut self,
         values: Vec<Value>,
@@ -105,7 +109,9 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Records the values that the message refers to but this node does not have, and the peer that delivered the message.
+    /// Records the hashes in a consensus message for which this node does not have the proposed data yet, and that `sender` delivered them.
+    ///
+    /// Fails if a signer has introduced too many different hashes. The error names that signer.
     pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
         // An old peer may pass on a Byzantine peer's vote with a stray hash. Nobody needs that value, and it must not count against a limit.
         let votes = with_justification(message).filter(|vote| !has_stray_hash(vote));
@@ -125,13 +131,16 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether `signer` has reached its limit of new values in this instance: 2n for n peers. An honest peer introduces one value per
-    /// round, so it would need 2n rounds to reach the limit. An instance lasts that long only if Byzantine peers lead the rounds in turn.
+    /// Whether `signer` has reached its limit of new values in this duty's consensus. A value is new if no earlier message referred to it.
+    ///
+    /// The limit is 2n, for n peers. An honest peer adds at most one value per round, so it would need 2n rounds to reach the limit.
+    /// Consensus lasts that long only if Byzantine peers take turns leading the rounds.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
 
-    /// Stores a value without charging it to any peer's quota.
+    /// Stores a consensus value without checking or updating the per-peer memory limits. Use it for data from the local beacon node, or for
+    /// the decided value; `keep` applies the limits to other values from peers.
     pub(crate) fn hold(&mut self, value: Value) {
         self.entries.entry(value.hash).or_default().value.get_or_insert(value);
     }
@@ -146,13 +155,15 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.value.is_none())
     }
 
-    /// The peers that have delivered votes for a missing value.
+    /// Returns the peers that sent a consensus message with this hash while this node lacked the value itself, in order of arrival.
     pub(crate) fn senders(&self, hash: &Hash) -> Vec<PeerIndex> {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
     }
 
-    /// Returns the peer whose memory quota pays for the value with this `hash` when it arrives. This is the first peer that signed a vote
-    /// for the value while this node had only the hash.
+    /// Returns the peer whose memory quota (`MOST_NAMED_BYTES`) is charged for the duty data with this `hash`, such as a block.
+    ///
+    /// Consensus votes carry only the hash, and the data may arrive later. It is charged to the first peer that signed a vote for it while
+    /// this node had only the hash.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
     }
@@ -203,8 +214,8 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
 
-    /// Whether the value's supporters form a quorum. A supporter is a leader that proposed the value, or a node that voted for it. Later
-    /// leaders may then be required to propose it again.
+    /// Whether a quorum of nodes has proposed the value or voted for it. Such a value may have been prepared, in which case QBFT requires
+    /// later leaders to propose it again.
     pub(crate) fn is_backed_by_quorum(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() >= qbft::quorum(self.peers))
     }
@@ -213,18 +224,20 @@ impl ValueStore {
         self.entries.get(hash)?.value.as_ref()
     }
 
-    /// The values that have arrived.
+    /// Iterates over the consensus values that this node has in full, from peers or its own beacon node. Values known only by hash are left
+    /// out.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Value> {
         self.entries.values().filter_map(|entry| entry.value.as_ref())
     }
 
-    /// Drops all values except the decided one, and resets every peer's quota usage.
+    /// Drops all candidate values except the one that consensus decided. This duty then no longer counts towards any peer's memory limit.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.entries.retain(|hash, _| *hash == decided);
         self.named.clear();
     }
 
-    /// Returns how many bytes this instance's consensus values use of each peer's memory quota.
+    /// Returns, for each peer, the total size of this duty's values that the peer was the first to refer to. These bytes count towards the
+    /// peer's limit, `MOST_NAMED_BYTES`.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
@@ -237,7 +250,8 @@ impl ValueStore {
         (held, named.into_iter().filter(|hash| self.get(hash).is_none()).collect())
     }
 
-    /// Marks the value as needing validation, unless validation was already requested.
+    /// Marks the proposed consensus value with this hash as waiting for this node's validity check. Does nothing if the hash is unknown, or
+    /// if the check was already requested.
     pub(crate) fn mark_for_validation(&mut self, hash: &Hash) {
         if self.status(hash) == Some(ValueStatus::NotRequested) {
             self.set_status(hash, ValueStatus::Waiting);
@@ -259,8 +273,8 @@ impl ValueStore {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
-    /// Returns the value if it has arrived and must be validated again. That is the case if its validation is waiting for information, or
-    /// has rejected it only temporarily.
+    /// Returns the consensus value with this hash if this node has it and must validate it again. That is the case if validation is waiting
+    /// for information, such as a beacon node's response, or has rejected it for a reason that may pass (`is_temporary`).
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -302,11 +316,11 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
 }
 
-/// Whether the message's signer filled in a hash field that the vote's kind does not use. Checks the message and its justification. No
-/// honest node does this.
+/// Whether the message's signer set a hash field that is unused in that kind of message, such as `prepared_value` in a COMMIT. Also checks
+/// the same signer's messages in the justification. No honest node does this.
 ///
-/// Such a stray hash is harmful because a Charon-only peer is sent a message only with the values of all its hashes attached. If the stray
-/// hash has no value, no message that cites the vote can reach those peers.
+/// This is harmful because peers that speak only Charon's protocol need a value attached for every hash. If the stray hash has no value, no
+/// message that includes this one in its justification can be sent to them.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }
@@ -320,7 +334,10 @@ fn has_stray_hash(vote: &Message) -> bool {
     unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)
 }
 
-/// Returns the signer of the first vote that refers to `hash`, in the message itself or in its justification.
+/// Returns the peer that introduced (named) `hash` in `message`, and whose memory quota therefore pays for the data with that hash.
+///
+/// This is the signer of the first vote that refers to `hash`. The search starts with `message` itself, and continues with the votes in its
+/// QBFT justification.
 pub(crate) fn namer_in(message: &Message, hash: &Hash) -> Option<PeerIndex> {
     names(message).find(|(_, named)| named == hash).map(|(signer, _)| signer)
 }

@@ -11,7 +11,8 @@ pub enum Layer {
     Execution,
 }
 
-/// A client's two-letter code from the Engine API. No other text from a beacon node or a peer is stored.
+/// The two-letter code that identifies a consensus or execution client in the Engine API, such as `LH` for Lighthouse. Only this code is
+/// stored, never the name or version string that a beacon node or a peer sent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientCode([u8; 2]);
 
@@ -51,7 +52,7 @@ impl ClientCode {
         Some(ClientCode(known.1))
     }
 
-    /// The known clients of the layer.
+    /// Returns the codes of all consensus clients, or of all execution clients, that Phalanx recognises, depending on `layer`.
     pub fn known(layer: Layer) -> Vec<ClientCode> {
         let mut all: Vec<_> =
             KNOWN.iter().filter(|known| known.0 == layer).map(|known| ClientCode(known.1)).collect();
@@ -59,13 +60,13 @@ impl ClientCode {
         all
     }
 
-    /// Returns the two letters of the code.
+    /// Returns the client's two-letter Engine API code as ASCII, such as `LH` for Lighthouse.
     pub const fn letters(self) -> [u8; 2] {
         self.0
     }
 }
 
-/// The client's name, or its letters if it is not known.
+/// Writes the client's name, such as "Lighthouse". Writes the two-letter code itself if it belongs to no known client.
 impl fmt::Display for ClientCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match KNOWN.iter().find(|known| known.1 == self.0) {
@@ -81,7 +82,7 @@ impl fmt::Debug for ClientCode {
     }
 }
 
-/// The clients of one beacon node, as far as they are known.
+/// Which consensus client and execution client software a beacon node runs, such as Lighthouse with Geth. Either may be unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clients {
     /// The consensus client, if known.
@@ -91,7 +92,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Returns the client for `layer`, if known.
+    /// Returns the code of the consensus client or of the execution client, as selected by `layer`. `None` if that client is unknown.
     pub const fn of(self, layer: Layer) -> Option<ClientCode> {
         match layer {
             Layer::Consensus => self.consensus,

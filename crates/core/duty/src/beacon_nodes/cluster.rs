@@ -10,12 +10,14 @@ use super::clients::are_diverse;
 use super::report::{BeaconReport, Checkpoints};
 use crate::BeaconNodeId;
 
-/// Checkpoints must differ for this many consecutive slots to start a split, and agree for as long to end it. A late block at the start of
-/// an epoch makes them differ for one slot.
+/// For how many consecutive slots the cluster's beacon nodes must report different checkpoints before that counts as a chain split. They
+/// must agree for as long to end it. One slot is not enough, because a late block at the start of an epoch makes them differ for that long.
 const SPLIT_SLOTS: u8 = 2;
 
-/// How many (source, target) checkpoint pairs are remembered after different clients have agreed on them (the two-client rule). Past pairs
-/// are needed because nodes report the next epoch's checkpoints while the previous epoch's duties are still open.
+/// How many (source, target) checkpoint pairs to remember as having passed the client diversity check. A pair passes once beacon nodes with
+/// two different consensus clients and two different execution clients have reported it.
+///
+/// Older pairs are needed because nodes already report the next epoch's checkpoints while the previous epoch's duties are still open.
 const REMEMBERED: usize = 4;
 
 /// One side of a chain split: the nodes and beacon nodes that report the same checkpoints.
@@ -23,9 +25,9 @@ const REMEMBERED: usize = 4;
 pub struct Side {
     /// The source and target checkpoints that this side of the chain split reports.
     pub checkpoints: Checkpoints,
-    /// The cluster nodes on this side of the chain split. A node is listed if `checkpoints` won the vote among its own beacon nodes.
+    /// The cluster nodes on this side of the chain split. A node with several beacon nodes is on the side that wins the vote among them.
     pub nodes: Vec<PeerIndex>,
-    /// The beacon nodes on this side of the chain split, each with the cluster node that it belongs to.
+    /// The beacon nodes that report `checkpoints`, each with the cluster node that it belongs to.
     pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
 }
 
@@ -37,8 +39,8 @@ pub(crate) struct ClusterBeaconNodes {
     earlier_heads: Vec<Option<Slot>>,
     diverse: VecDeque<Checkpoints>,
     split: Vec<Side>,
-    /// A debounce counter for the start and end of a chain split. It counts the consecutive slots in which the nodes' reports disagreed
-    /// with `split` about whether there is a split.
+    /// A debounce counter for the start and end of a chain split. While `split` is empty, it counts consecutive slots in which the nodes
+    /// reported conflicting checkpoints. During a split, it counts consecutive slots in which they did not.
     doubts: u8,
 }
 
@@ -70,8 +72,8 @@ impl ClusterBeaconNodes {
         is_new
     }
 
-    /// Forgets a disconnected node's view of the chain. Its clients are kept, because a restart does not change the cluster's exposure to
-    /// client bugs.
+    /// Forgets the head and checkpoints that a disconnected node reported. The record of which consensus and execution clients it runs is
+    /// kept, because a restart does not change the cluster's exposure to client bugs.
     pub(crate) fn disconnect(&mut self, node: PeerIndex) {
         if let Some(Some(report)) = self.reports.get_mut(usize::from(node.0)) {
             report.confirmed = None;
@@ -100,17 +102,18 @@ impl ClusterBeaconNodes {
         is_diverse
     }
 
-    /// Returns the latest slot that at least one honest peer's head is certain to have reached.
+    /// Returns the latest slot that the reported heads of f + 1 peers have reached, or `None` if fewer have reported. At most f nodes are
+    /// faulty, so at least one of those reports is honest.
     pub(crate) fn peers_head_slot(&self, me: PeerIndex) -> Option<Slot> {
         let heads = self.heads_of_peers(me).map(|(head, _)| head);
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns the latest slot before `present` that the heads of more than n − quorum peers have reached. Every quorum then includes a
-    /// peer with such a head.
+    /// Returns a slot that the peers' heads have reached, for detecting that this node's beacon nodes have fallen behind. It is the latest
+    /// slot before `present` reached by so many peers that the remaining nodes cannot form a quorum.
     ///
-    /// If a peer's head is in the slot `present`, its previous head is used. The new block may still be in transit to this node. After a
-    /// run of empty slots, counting it would make this node look far behind.
+    /// If a peer's head is in the current slot (`present`), its previous head is used, because the new block may still be in transit to
+    /// this node. After a run of empty slots, counting that block would make this node look far behind.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);

@@ -11,7 +11,8 @@ const LONGEST_PROBATION: u32 = 32;
 /// `FIRST_PROBATION` good slots.
 const FORGIVEN_AFTER: u32 = 64;
 
-/// The number of consecutive slots in which a different problem must be seen before it replaces the current one.
+/// For how many consecutive slots an unhealthy beacon node must show a different problem before its reported `Condition` changes, for
+/// example from `Syncing` to `Down`.
 const OTHER_PROBLEM_AFTER: u32 = 3;
 
 /// A beacon node's observed health, ordered from best to worst.
@@ -64,13 +65,13 @@ impl Condition {
     }
 }
 
-/// A debounced beacon node condition, which follows the per-slot observations without flapping.
+/// A beacon node's health, such as healthy, syncing or down, smoothed over several slots so that it does not flap.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Steady {
     pub(super) condition: Condition,
     /// The beacon node's condition in the latest slot, before debouncing.
     pub(super) seen: Condition,
-    /// The number of consecutive slots in which `seen` has stayed the same.
+    /// For how many consecutive slots the beacon node has been observed in the same condition, the one stored in `seen`.
     streak: u32,
     /// One bit for each of the last four slots, set if the beacon node was not healthy in that slot.
     unhealthy_slots: u8,

@@ -16,11 +16,11 @@ pub(super) struct Ballot<T> {
     pub(super) choice: Option<T>,
 }
 
-/// Returns the winning choice, if no pending response can still change it. The ballots must be in the configured order.
+/// Returns the answer, such as a pair of checkpoints, that most of this node's beacon nodes gave. Returns `None` if there is no answer yet,
+/// or if a pending response could change the winner. The ballots must be in the configured order.
 ///
-/// Only the best role present is counted: main beacon nodes, or else fallbacks, or else spares. The choice with the most votes wins. A tie
-/// goes to the first configured beacon node that is not stalled. If `quorum` is set, at least that many beacon nodes of any role must also
-/// have made the winning choice.
+/// Only main beacon nodes are counted, or else fallbacks, or else spares. A tie goes to the first configured beacon node that is not stuck
+/// at an old block. If `quorum` is set, at least that many beacon nodes of any kind must also have given the winning answer.
 pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> Option<T> {
     let standing = |ballot: &Ballot<T>| (ballot.lacks_execution, ballot.role);
     let first = ballots.iter().map(standing).min()?;

@@ -15,13 +15,16 @@ use crate::{BeaconNodeId, Head};
 /// does not serve attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For how many slots a beacon node's attestation data, announced block or other response counts as recent. This decides whether a head was
-/// announced on time. It also decides how long a failing beacon node still takes part in the majority vote on source and target
-/// checkpoints.
+/// The maximum age, in slots, at which information from a beacon node counts as recent. It has two uses:
+///
+/// - A head event is on time if its block is at most this old.
+/// - When this node's beacon nodes vote on source and target checkpoints, a failing one may still take part if its last response is at most
+///   this old.
 const GRACE_SLOTS: u64 = 2;
 
-/// Two beacon nodes count as being on different forks if one has a head block that the other has passed without importing. This is the
-/// maximum age of that block, in epochs. With an older head, the first beacon node may simply have stopped importing blocks.
+/// The maximum age, in epochs, of a head block that counts as evidence of a fork between two beacon nodes. A fork is assumed if one has the
+/// block as its head, and the other has reached that slot without importing it. An older head may just mean that the first beacon node has
+/// stopped importing blocks.
 const FORK_EPOCHS: u64 = 2;
 
 /// Everything that this node has observed about one of its beacon nodes.
@@ -53,7 +56,8 @@ pub(super) struct Endpoint {
     failed_slots: (Slot, Slot),
     /// Whether the beacon node's latest event or sync status was optimistic.
     is_optimistic: bool,
-    /// Whether the beacon node's latest attestation data did not point to the head that it had announced.
+    /// True if the beacon node announced a head but did not serve it: its latest attestation data pointed to a different block. The beacon
+    /// node then counts as unreliable, and its announced heads are not trusted while another beacon node is healthy.
     pub(super) is_unserved: bool,
     last_response_at: Option<Time>,
     /// A moving average of the response time for attestation data.
@@ -64,9 +68,10 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// A bit set of the local beacon nodes that have also had the block `root` in their chain. Excludes the beacon node whose head this is.
+    /// Which of this node's other beacon nodes have also been seen with the block `root` in their chain. One bit per `BeaconNodeId`.
     sharers: u64,
-    /// The block's slot, if the block was announced while it was still recent. A beacon node that is catching up announces old heads.
+    /// The block's slot, if its head event arrived at most `GRACE_SLOTS` slots after that slot. Otherwise `None`, as for the old heads that
+    /// a beacon node announces while catching up.
     timely_slot: Option<Slot>,
 }
 
@@ -132,8 +137,10 @@ impl Endpoint {
         }
     }
 
-    /// Starts or stops using a spare beacon node. Its earlier heads are cleared, because they say nothing about the blocks from its idle
-    /// period.
+    /// Calls a spare (backup) beacon node into service if `is_needed`, and otherwise makes it idle.
+    ///
+    /// In both cases, its recorded heads and sync status are cleared. An idle beacon node is not monitored, so those records would miss the
+    /// blocks from its idle period.
     pub(super) fn call(&mut self, is_needed: bool) {
         self.steady = Steady::new(if is_needed { Condition::Healthy } else { Condition::Idle });
         self.status = None;
@@ -141,8 +148,10 @@ impl Endpoint {
         self.heads.clear();
     }
 
-    /// Whether the beacon node may not have verified the block. No event reports that an optimistic head has been verified; only the next
-    /// sync status does.
+    /// Whether `block` might still be optimistic on this beacon node. True if its latest head event or sync status was optimistic, and it
+    /// has not announced `block` as verified.
+    ///
+    /// The beacon node may have verified the block since. It sends no event for that, so only the next sync status would show it.
     pub(super) fn may_lack_verdict_on(&self, block: Root) -> bool {
         self.is_optimistic && self.announced(block).is_none_or(|head| head.is_optimistic)
     }
@@ -154,8 +163,10 @@ impl Endpoint {
         }
     }
 
-    /// Records the response to an attestation data request for `slot`. Many beacon nodes reject requests for past slots, so that does not
-    /// count against them.
+    /// Records the beacon node's response to an attestation data request for `slot`. `data` is `None` if the request failed.
+    ///
+    /// A failure is ignored if the beacon node has already returned data for this slot or a later one, because many beacon nodes reject
+    /// requests for past slots.
     pub(super) fn note_vote(
         &mut self,
         slot: Slot,
@@ -234,10 +245,12 @@ impl Endpoint {
         self.votes.get(&epoch)
     }
 
-    /// Returns the checkpoints that the beacon node would report for `epoch` now.
+    /// Returns the beacon node's current source and target checkpoints for `epoch`, based on its latest attestation data. `None` if it has
+    /// returned no data for that epoch.
     ///
-    /// Its stored attestation data has an outdated target if the beacon node verified the epoch's first block after producing that data.
-    /// Some beacon nodes repeat their first attestation data for the rest of the slot, so the target is corrected from the announced heads.
+    /// If the epoch's first block was late, that data still has an earlier block as its target. Some beacon nodes keep serving such stale
+    /// data for the rest of the slot. So once the beacon node has announced the late block as verified, this returns that block as the
+    /// target.
     pub(super) fn present_checkpoints(&self, epoch: Epoch, window: &Window) -> Option<Checkpoints> {
         let vote = self.vote(epoch)?;
         let first_slot = window.spec().first_slot(epoch);
@@ -250,8 +263,9 @@ impl Endpoint {
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 
-    /// Whether `target` was this beacon node's attestation target before the epoch's first block arrived. That is the case if it announced
-    /// `target.root` as a non-optimistic head, in a slot before `target.epoch`.
+    /// Whether this beacon node would have attested to `target` before the epoch's first block arrived. Until that block arrives, the
+    /// target is the head block from an earlier epoch. So this is true if `target.root` is from before `target.epoch`, and the beacon node
+    /// announced it as a non-optimistic head.
     pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
         let first_slot = window.spec().first_slot(target.epoch);
         self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
@@ -261,8 +275,8 @@ impl Endpoint {
         self.votes.values().next_back()
     }
 
-    /// Whether attestation data for `slot` or later was requested from this beacon node, or received from it. The second case covers
-    /// requests that were not addressed to a specific beacon node.
+    /// Whether attestation data for `slot` or later was requested from this beacon node, or received from it. Responses count too, because
+    /// some requests may go to any beacon node, and only the response shows which one was used.
     pub(super) fn was_queried_for(&self, slot: Slot) -> bool {
         self.requested.map(|(requested, _)| requested).max(self.latest_vote().map(|vote| vote.slot))
             >= Some(slot)
@@ -272,10 +286,10 @@ impl Endpoint {
         self.requested.is_some_and(|(requested, _)| requested > slot)
     }
 
-    /// Whether the beacon node can be expected to return attestation data. It cannot in two cases:
+    /// Whether the beacon node can be expected to return attestation data. False in two cases:
     ///
-    /// - Its requests are failing. If they failed in only one slot and it still reports its sync status, the next request gets a chance
-    ///   first.
+    /// - Its latest request failed. But if the failures were all in one slot and it still reports its sync status, it counts as responsive
+    ///   while the next request is pending.
     /// - It looks hung: a request has been pending for a whole slot, and no other response or event has arrived recently.
     pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
@@ -286,11 +300,12 @@ impl Endpoint {
                 || is_within_timeout(self.last_response_at, now, window))
     }
 
-    /// Whether the beacon node takes part in the majority vote on the epoch's checkpoints.
+    /// Whether this beacon node takes part in the majority vote among this node's beacon nodes on the epoch's checkpoints.
     ///
-    /// A beacon node that is alive but returns errors keeps its vote for a short time. It keeps it for longer while `insists` returns true,
-    /// which means that it may be on a different fork from the other beacon nodes. Its errors then need not mean a fault: a client on a
-    /// correct fork with few blocks reports that it is syncing, and rejects requests.
+    /// A responsive beacon node takes part. One that is reachable but keeps returning errors is normally dropped after a short time.
+    ///
+    /// `insists` must return true if the beacon node may be on a different fork from the others. It then keeps its vote despite the errors,
+    /// because its fork could be the valid one. A client whose fork has few blocks believes that it is syncing, and rejects requests.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -309,12 +324,14 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether this beacon node and `other` are on different forks. That is the case if this one has a recent verified head, and `other`
-    /// has passed that block's slot without importing it. If the head events from `other` do not span that slot, it may have imported the
-    /// block unnoticed, and the result is `in_doubt`.
+    /// Whether this beacon node and `other` are on different forks: `other` has reached the slot of this one's recent, verified head block,
+    /// but has not imported that block.
     ///
-    /// If this beacon node sent no timely event for its head, only the head's slot is known, from its sync status. The two are then on
-    /// different forks if `other` announced blocks before and after the head's slot, but none in it.
+    /// Imports are known only from head events. If the events from `other` do not cover that slot, the answer is unknown, and the value of
+    /// `in_doubt` is returned.
+    ///
+    /// Without a timely head event from this beacon node, slots are compared instead of blocks. The result is then true if the events from
+    /// `other` show that it skipped the slot of this one's head.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -352,8 +369,11 @@ impl Endpoint {
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
     }
 
-    /// Whether the beacon node shows no sign of a problem. It must be healthy both in the latest slot and by its longer-term state, which
-    /// changes only after several slots. Its attestation data must also match the head that it announced.
+    /// Whether the beacon node shows no sign of a problem. All of these must hold:
+    ///
+    /// - It was healthy in the latest slot.
+    /// - Its debounced condition, which changes only after several slots, is healthy too.
+    /// - Its attestation data matches the head that it announced.
     pub(super) fn is_sound(&self) -> bool {
         [self.steady.condition, self.steady.seen] == [Condition::Healthy; 2] && !self.is_unserved
     }
@@ -369,10 +389,11 @@ impl Endpoint {
     }
 }
 
-/// Whether `since`, such as the time of a beacon node's last response, is less than a slot and a half ago. False for `None`.
+/// Whether `since` is less than a slot and a half ago. False for `None`.
 ///
-/// This timeout is longer than the gap between two sync statuses, which is about one slot. It is also short enough to expire while the
-/// validator client is still waiting for the attestation.
+/// This timeout decides when to stop waiting for a hung or failing beacon node. It is longer than the gap between two sync status
+/// responses, which is about one slot. But it expires before the validator client gives up on the attestation, so that the duty can still
+/// go ahead.
 fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

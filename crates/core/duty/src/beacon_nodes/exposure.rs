@@ -9,14 +9,15 @@ use super::clients::{ClientCode, Layer, are_diverse};
 use super::election::{Ballot, elect};
 use super::report::{BeaconReport, EndpointReport, Role};
 
-/// What happens to the cluster if a client follows an invalid fork.
+/// What happens to the cluster if a bug makes one consensus or execution client implementation follow an invalid fork.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Harm {
-    /// The cluster keeps attesting on the valid chain.
+    /// If this consensus or execution client followed an invalid fork, the cluster would keep attesting on the valid chain.
     Nothing,
     /// The cluster stops attesting until the bug in the consensus or execution client is fixed. There is no permanent damage.
     Stop,
-    /// The cluster attests to the invalid fork, and cannot return from it without being slashed.
+    /// A bug makes the client follow an invalid fork, and the cluster attests to that fork. The validators cannot return to the valid chain
+    /// without being slashed.
     WrongFork,
 }
 
@@ -32,7 +33,8 @@ pub struct ClientRisk {
     /// The nodes that would follow an invalid fork if `client` had a bug. If `harm` is [`Harm::Stop`], this also includes the nodes that
     /// such a bug would merely halt.
     pub nodes: Vec<PeerIndex>,
-    /// A minimal subset of `nodes` that would have to switch to another client to reduce the harm.
+    /// The nodes that are advised to switch away from this client. They are a minimal set whose switch would reduce the harm that a bug in
+    /// the client could do to the cluster.
     pub advised: Vec<PeerIndex>,
     /// The suggested replacement: the known client of the same layer that the cluster uses least.
     pub instead: Option<ClientCode>,
@@ -46,9 +48,9 @@ pub struct Exposure {
     /// The nodes that have not reported which consensus and execution clients all their primary beacon nodes use. An unknown client is
     /// assumed to differ from all others, so `risks` may understate the harm of a client bug.
     pub unknown: Vec<PeerIndex>,
-    /// True if some node enforces the two-client rule, but the cluster's clients are not diverse enough to satisfy it. Such a node rejects
-    /// all attestation data in consensus. The rule requires two different consensus clients and two different execution clients to agree on
-    /// the checkpoints.
+    /// True if some node runs with `--two-client-rule`, but the cluster's clients are not diverse enough for it. That flag requires two
+    /// different consensus clients and two different execution clients to agree on the checkpoints. Such a node therefore rejects all
+    /// attestation data in consensus.
     pub lacks_second_client: bool,
 }
 
@@ -78,7 +80,7 @@ impl Exposure {
         }
     }
 
-    /// Returns the worst harm that a bug in a single client could cause.
+    /// Returns the worst effect on the cluster's attestations that a bug in any one consensus or execution client could have.
     pub fn harm(&self) -> Harm {
         self.risks.first().map_or(Harm::Nothing, |risk| risk.harm)
     }
@@ -88,8 +90,8 @@ fn nodes(reports: &[Option<BeaconReport>]) -> impl Iterator<Item = (PeerIndex, O
     (0..=u8::MAX).map(PeerIndex).zip(reports.iter().map(Option::as_ref))
 }
 
-/// Returns the risk that a bug in `client` poses, if any. Assumes that all beacon nodes with this client follow an invalid fork. Then works
-/// out, for each cluster node, whether those beacon nodes would outvote its other ones.
+/// Returns the risk that a bug in `client` poses to the cluster, if any. Assumes that all beacon nodes with this client follow an invalid
+/// fork. A cluster node follows that fork too if the buggy beacon nodes win the majority vote among its own beacon nodes.
 fn risk(
     reports: &[Option<BeaconReport>],
     threshold: usize,

@@ -29,8 +29,8 @@ const SLOW_NS: i64 = 200_000_000;
 pub struct Ranking {
     /// The beacon nodes to query first, best first.
     pub preferred: Vec<BeaconNodeId>,
-    /// The beacon nodes to query only after all preferred ones have failed, best first. A "block not found" response does not count as a
-    /// failure.
+    /// The beacon nodes to query only after all those in the `preferred` field have failed, best first. A "block not found" response does
+    /// not count as a failure.
     pub reserve: Vec<BeaconNodeId>,
     /// The beacon nodes that are on another fork, all of which are also in the last-resort list `reserve`. They receive submissions, but no
     /// queries about the chain.
@@ -53,13 +53,15 @@ pub struct EndpointDetail {
     pub latency_ns: Option<i64>,
 }
 
-/// Why a proposed attestation target is still on the local beacon nodes' chain, even though their attestation data has a different target.
+/// Explains a harmless mismatch between the attestation target proposed in cluster consensus and the one that this node's beacon nodes
+/// returned. The target changes when the epoch's first block arrives, so one of the two may simply predate that block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The local attestation data is outdated. The local beacon nodes have since verified the epoch's first block, so their current target
-    /// is the one that was proposed in consensus.
+    /// The attestation target that a peer proposed in consensus is the current one, and this node's attestation data is outdated. The local
+    /// beacon nodes verified the epoch's first block after they returned that data, and would now return the peer's target.
     Present,
-    /// The proposed target is outdated. The local beacon nodes would have returned it before they received the epoch's first block.
+    /// The target proposed in cluster consensus is outdated. It was the target on this node's chain too, until its beacon nodes received
+    /// the epoch's first block.
     Previous,
 }
 
@@ -104,8 +106,8 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Applies `change` to one beacon node's state. Then updates the record of which beacon nodes have seen each other's latest verified
-    /// head.
+    /// Applies `change` to one beacon node's state. Then, for each beacon node's latest verified head block, records which other local
+    /// beacon nodes have also had that block in their chain. This helps to tell a lagging beacon node from one on another fork.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -149,7 +151,8 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.may_lack_verdict_on(block))
     }
 
-    /// Records a head event. Returns true if this node now follows that head.
+    /// Records a head event from beacon node `id`. Returns true if this node adopts it as its current chain head, which it chooses among
+    /// the heads of all its beacon nodes.
     pub(crate) fn note_head(&mut self, id: BeaconNodeId, head: Head, now: Time) -> bool {
         let is_alone = self.len() <= 1;
         let is_early = head.slot > self.window.slot_at(now.plus_ms(CLOCK_DISPARITY_MS));
@@ -277,8 +280,8 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether the beacon node has forked from another local beacon node. It has a recent block, and the other has passed that block's slot
-    /// without importing it.
+    /// Whether beacon node `id` is on a different fork from another local beacon node. That is the case if `id` has a recent block, and a
+    /// second beacon node has passed that block's slot without importing the block.
     fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
         self.is_apart(id, false, now)
     }
@@ -304,13 +307,13 @@ impl LocalBeaconNodes {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
 
-    /// Checks whether the target in `checkpoints` is on the local beacon nodes' chain, even though their attestation data has a different
-    /// one.
+    /// Checks whether a proposed attestation's target differs from this node's only because of timing. The target changes when the epoch's
+    /// first block arrives, so two honest nodes can briefly disagree. `checkpoints` holds the proposed source and target.
     ///
-    /// The target changes when the epoch's first block arrives, so two honest nodes can briefly differ. The result says which side is
-    /// outdated. Returns `None` if this does not explain the difference, or if the source differs too.
+    /// Returns `Present` if this node's target is the outdated one, and `Previous` if the proposed target is. Returns `None` if timing does
+    /// not explain the difference, or if the sources differ too.
     ///
-    /// The local beacon nodes decide this by majority, as in `confirmed`. So one that has verified an invalid block is outvoted.
+    /// The local beacon nodes decide by majority, so one that has accepted an invalid block is outvoted.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -326,7 +329,8 @@ impl LocalBeaconNodes {
         None
     }
 
-    /// Whether the beacon nodes would now return a different target than `target`.
+    /// Whether the local beacon nodes now favour a different attestation target for the epoch of `target`. This is inferred from their
+    /// latest attestation data and head events, without a new request.
     pub(crate) fn is_outdated(&self, target: Checkpoint, now: Time) -> bool {
         let present = |endpoint: &Endpoint| endpoint.present_checkpoints(target.epoch, &self.window);
         self.is_elected(target.epoch, now, |endpoint| {
@@ -334,19 +338,22 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Takes a vote in which each local beacon node's ballot is the result of `holds`. Returns true if `true` wins. The voters and voting
-    /// rules are the same as for choosing the epoch's checkpoints in `confirmed`.
+    /// Returns true if `holds` is true for the majority of the local beacon nodes that vote on the checkpoints for `epoch`, as in
+    /// `confirmed`.
+    ///
+    /// The rules in `elect` for priorities, ties and the configured quorum apply. Returns false while a pending response could still change
+    /// the outcome.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
         elect(&ballots, self.rules.quorum) == Some(true)
     }
 
-    /// Returns true if no local beacon node is responding, so that this node may sign without their confirmation of the source and target
-    /// checkpoints.
+    /// Returns true if no local beacon node is responding. This node then has nothing to check the source and target checkpoints against,
+    /// and may sign those that the cluster decided.
     ///
-    /// Always false if `BeaconRules::quorum` is set. That setting requires a minimum number of them to confirm the checkpoints, even while
-    /// they are down.
+    /// Always false if `BeaconRules::quorum` is set. That setting requires a minimum number of local beacon nodes to confirm the
+    /// checkpoints, even while they are down.
     pub(crate) fn has_no_opinion(&self, epoch: Epoch, now: Time) -> bool {
         self.rules.quorum.is_none() && self.checkpoint_ballots(epoch, now).is_empty()
     }
@@ -379,7 +386,11 @@ impl LocalBeaconNodes {
         lag(self.best_slot(now), of_peers) >= BEHIND_SLOTS
     }
 
-    /// Returns the slot that a healthy beacon node's head should have reached. `of_peers` is a slot that an honest peer's head has reached.
+    /// Returns the slot that a healthy beacon node's head should have reached. This is the later of the best local head and `of_peers`, a
+    /// slot that an honest peer's head has reached.
+    ///
+    /// If `of_peers` is `None`, the clock is the only outside reference. The result is then the current slot, once the best local head is
+    /// `BEHIND_CLOCK_EPOCHS` epochs old.
     fn expected_slot(&self, of_peers: Option<Slot>, now: Time) -> Option<Slot> {
         let best = self.best_slot(now);
         let present = self.window.slot_at(now);
@@ -391,7 +402,11 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Reassesses each beacon node's condition from the latest observations, and returns the conditions that changed. Called once per slot.
+    /// Reassesses each beacon node's health from the latest observations, and returns the beacon nodes whose health changed. Called once
+    /// per slot.
+    ///
+    /// `of_peers` is a slot that an honest peer's head has reached, if one is known. It is used to detect beacon nodes that have fallen
+    /// behind.
     pub(crate) fn review(&mut self, of_peers: Option<Slot>, now: Time) -> Vec<(BeaconNodeId, Condition)> {
         let before: Vec<Condition> =
             self.endpoints.iter().map(|endpoint| endpoint.steady.condition).collect();
@@ -418,8 +433,10 @@ impl LocalBeaconNodes {
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// Whether the beacon node has announced several blocks for the current slot, including one that no other beacon node knows and that
-    /// its own attestation data does not vote for. Comparing attestation data alone would not reveal such a block.
+    /// Whether the beacon node has announced several heads for the current slot, one of which is a *phantom*. That is a block that no other
+    /// local beacon node has seen, and that this beacon node's own attestation data does not vote for.
+    ///
+    /// The beacon node then counts as unreliable. Comparing attestation data alone would not reveal such a block.
     fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
         let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
@@ -511,7 +528,8 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Builds the beacon node report that is sent to peers.
+    /// Builds the report that tells peers about this node's beacon nodes: their roles, clients, health and checkpoints, and the slot of the
+    /// newest head.
     pub(crate) fn report(&self, now: Time) -> BeaconReport {
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
         let endpoints = self.all().take(BeaconReport::MOST_ENDPOINTS);
@@ -524,7 +542,8 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Returns the state of each beacon node, for display to the operator.
+    /// Returns the state of each beacon node, for display to the operator. `of_peers` is a slot that the peers' heads have reached, and is
+    /// used to compute how far each beacon node lags.
     pub(crate) fn details(&self, of_peers: Option<Slot>, now: Time) -> Vec<EndpointDetail> {
         let expected = self.expected_slot(of_peers, now);
         let detail = |(id, endpoint): (BeaconNodeId, &Endpoint)| EndpointDetail {

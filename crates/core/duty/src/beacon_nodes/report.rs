@@ -5,13 +5,13 @@ use eth::{AttestationData, Checkpoint, Slot};
 use super::clients::Clients;
 use super::condition::Condition;
 
-/// The role that the operator has configured for a beacon node, in order of priority.
+/// The role that the operator has configured for a beacon node. `Main` has the highest priority, then `Fallback`, then `Spare`.
 ///
-/// This node compares the source and target checkpoints from its beacon nodes, and accepts those of the majority. A beacon node counts
-/// towards that majority only while none with a higher-priority role is responding.
+/// This node accepts the source and target checkpoints that the most beacon nodes report. Only the highest role with a usable beacon node
+/// takes part in that vote. So fallbacks count only if no main beacon node is usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A primary beacon node. The main beacon nodes vote on which source and target checkpoints this node accepts.
+    /// A primary beacon node. This node accepts the source and target checkpoints that most of its main beacon nodes report.
     Main,
     /// A fallback beacon node. It is subscribed to and queried like a main one, but its checkpoints never override those of a main one.
     Fallback,
@@ -20,7 +20,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The name in logs, metrics and JSON.
+    /// Returns `main`, `fallback` or `spare`, as the beacon node's role appears in logs, metrics and JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Role::Main => "main",
@@ -30,11 +30,14 @@ impl Role {
     }
 }
 
-/// The roles of a node's beacon nodes, and the rules that they must satisfy to confirm checkpoints.
+/// Configures the priority of each of a node's beacon nodes, and how much agreement the node requires before it accepts an attestation's
+/// source and target checkpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconRules {
-    /// The role of each beacon node, indexed by [`BeaconNodeId`](crate::BeaconNodeId). If empty, the engine accepts every response as is
-    /// and monitors no beacon node. That mode is needed to replay recordings of the engine's inputs that list no beacon nodes.
+    /// Whether each beacon node is a main, fallback or spare one, indexed by [`BeaconNodeId`](crate::BeaconNodeId).
+    ///
+    /// If empty, the duty engine accepts every beacon node response as is, and does no health monitoring. This is needed to replay duty
+    /// traces (recorded engine inputs) that list no beacon nodes.
     pub roles: Vec<Role>,
     /// How many beacon nodes must agree on the source and target checkpoints before this node accepts them. The number does not drop while
     /// beacon nodes are down. If `None`, the majority of those that respond is enough.
@@ -52,7 +55,8 @@ impl BeaconRules {
 /// The source and the target of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoints {
-    /// The justified checkpoint. Once a validator has attested with this source, it can never attest with an earlier one.
+    /// The justified checkpoint. Once a validator has attested with this source, it cannot use an earlier source for a later target,
+    /// because that would be a slashable surround vote.
     pub source: Checkpoint,
     /// The checkpoint of the attestation's epoch.
     pub target: Checkpoint,
@@ -64,7 +68,7 @@ impl From<&AttestationData> for Checkpoints {
     }
 }
 
-/// A beacon node's self-reported sync status. It is trusted only when it reports a problem.
+/// A beacon node's self-reported sync status. A reported problem is believed, but a claim to be synced is not taken as proof of health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncStatus {
     /// The beacon node's head slot.
@@ -83,7 +87,8 @@ pub struct SyncStatus {
 pub struct BeaconReport {
     /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
     pub endpoints: Vec<EndpointReport>,
-    /// The source and target checkpoints for the current epoch that won the vote among the sender's beacon nodes, if any did.
+    /// The current epoch's source and target checkpoints that the sender accepts, because they won the vote among its beacon nodes. `None`
+    /// if the sender has not accepted any.
     pub confirmed: Option<Checkpoints>,
     /// The slot of the newest head that the sender follows.
     pub head_slot: Option<Slot>,
@@ -97,8 +102,8 @@ impl BeaconReport {
     /// The maximum number of beacon nodes in a report.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether both reports are equivalent for detecting a chain split. They must have the same checkpoints, and must mark the same beacon
-    /// nodes as merely lagging (`is_trailing`).
+    /// Whether two reports about a node's beacon nodes give the same evidence of a chain split. They must have the same checkpoints. They
+    /// must also agree on which beacon nodes are only missing recent blocks (`is_trailing`), as opposed to being on another fork.
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
         let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))
@@ -108,7 +113,7 @@ impl BeaconReport {
 /// The state of one beacon node, as reported to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointReport {
-    /// The beacon node's configured role.
+    /// Whether the sender's operator has configured this as a main, fallback or spare beacon node.
     pub role: Role,
     /// The consensus and execution clients that it runs.
     pub clients: Clients,

@@ -13,7 +13,8 @@ const INCREDIBLE_FACTOR: u64 = 1_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate {
     pub(crate) parent: Root,
-    /// Whether the block is known to build on its parent's payload (Gloas).
+    /// True if the block builds on the execution payload that its parent block committed to. From Gloas on, a block can skip that payload
+    /// and build on an earlier one. False if it does so, or if this is unknown.
     pub(crate) keeps_parents_payload: bool,
     pub(crate) is_from_builder: bool,
     pub(crate) payload_gwei: Option<u64>,
@@ -26,11 +27,15 @@ impl Candidate {
     }
 }
 
-/// Returns the index of the most valuable block among those with the most common parent. `candidates` must be in beacon node rank order.
-/// Among equally common parents, the followed `head` wins; any other tie goes to the first candidate. A block that builds on its parent's
-/// payload beats any that does not, because the chain would orphan the latter.
+/// Returns the index of the block to propose, or `None` if there are no candidates. `candidates` must be ordered by beacon node, best
+/// first. These rules apply in order:
 ///
-/// A claimed value cannot be verified before the block is executed, so it is only used to order blocks that are all safe to propose.
+/// 1. Keep the blocks with the most common parent. In a tie, prefer the parent that is this node's `head`, and then the one listed first.
+/// 2. Prefer blocks that build on their parent's payload, because the chain would orphan the others.
+/// 3. Prefer the highest block value, as reported by the beacon node. Implausibly high values rank last.
+/// 4. Prefer the block listed first.
+///
+/// A reported value cannot be verified before the block is executed, so it is only used to order blocks that are all safe to propose.
 pub(crate) fn best_block(candidates: &[Candidate], head: Option<Root>) -> Option<usize> {
     let on = |parent: Root| candidates.iter().enumerate().filter(move |(_, block)| block.parent == parent);
     let parents = candidates.iter().rev().map(|block| block.parent);

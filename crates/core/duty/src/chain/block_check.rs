@@ -6,7 +6,8 @@ use eth::{Root, Slot, Spec};
 
 use crate::{BlockPosition, BlockStatus, Duty, DutyKind};
 
-/// The parts of a beacon node's block header response that the block check needs.
+/// The parts of a beacon node's block header response that are needed to locate the block in its chain, and to tell whether it is fully
+/// verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
     /// The block root.
@@ -22,11 +23,12 @@ pub struct BlockHeader {
 /// A header to request from the beacon nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderQuery {
-    /// The block with this root, on any branch. [`prefers_header`](super::prefers_header) chooses between beacon nodes.
+    /// The block with this root, on any branch. When several beacon nodes are queried, [`prefers_header`](super::prefers_header) decides
+    /// whether to use a response at once or wait for the others.
     Root(Root),
     /// The block of this slot on the chain that the beacon node follows.
     Slot(Slot),
-    /// The beacon node's head.
+    /// The latest block of the chain that the beacon node follows.
     Head,
 }
 
@@ -46,32 +48,38 @@ pub struct BlockCheck {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The first stage: requests the header of the block that is being checked.
+    /// The first stage: requests the header with this root, to learn whether the beacon node knows the block and has verified it.
     Block(Root),
-    /// The stage that tests whether this header is on the beacon node's canonical chain. The header belongs to the block being checked, or
-    /// to one of its ancestors. It is requested by slot, because some beacon nodes report every block as canonical when it is requested by
-    /// root.
+    /// The stage that tests whether the block with this header is on the beacon node's canonical chain. That block is the head that a
+    /// proposed attestation votes for, or one of its ancestors.
+    ///
+    /// The test requests the canonical header at the same slot, and compares the roots. A request by root would not do, because some beacon
+    /// nodes then report every block as canonical.
     Canonical(BlockHeader),
     /// The stage that requests this header's parent, to walk back from the block being checked towards its target checkpoint.
     Parent(BlockHeader),
     /// The stage that requests the beacon node's head, when checking the parent of a proposed block. If the head's slot lies between the
     /// parent's slot and the proposal's, the proposal would orphan at least one block.
     Head,
-    /// The stage that requests the parent of the beacon node's head, after `Head` found that the proposal would orphan the head. It shows
-    /// whether the proposal would orphan one block or several. Validation needs no more exact count.
+    /// The stage that finds out whether a proposed block would orphan one block or several. It is already known to orphan the beacon node's
+    /// head, so this stage requests the head's parent, which has this root.
+    ///
+    /// If that block is also newer than the one that the proposal builds on, at least two blocks would be orphaned. Validation needs no
+    /// more exact count.
     BeforeHead(Root),
 }
 
 type Progress = ControlFlow<(BlockStatus, BlockPosition), BlockCheck>;
 
 impl BlockCheck {
-    /// Starts checking the block that a proposed value for `duty` attests to or builds on.
+    /// Starts checking whether the beacon node knows `block`, and where that block lies in its chain. `block` is the head of the
+    /// attestation, or the parent of the block, that was proposed in consensus for `duty`.
     pub fn new(duty: Duty, block: Root, spec: &Spec) -> BlockCheck {
         let first_slot = spec.first_slot(spec.epoch_of(duty.slot));
         BlockCheck { duty, first_slot, slot: duty.slot, stage: Stage::Block(block) }
     }
 
-    /// The header to request next.
+    /// Returns which block header the caller must fetch from the beacon node next, and pass to `on_header`.
     pub fn query(&self) -> HeaderQuery {
         match self.stage {
             Stage::Block(root) | Stage::BeforeHead(root) => HeaderQuery::Root(root),
@@ -81,7 +89,10 @@ impl BlockCheck {
         }
     }
 
-    /// Advances the check with the requested header. Pass `None` if there is no such block or the request failed.
+    /// Takes the response to the header request from `query`. Pass `None` if there is no such block or the request failed.
+    ///
+    /// Returns `Continue` if another header is needed. Otherwise returns `Break` with the result: whether the beacon node knows the block
+    /// being checked, and where that block is in its chain.
     pub fn on_header(self, header: Option<BlockHeader>) -> Progress {
         match self.stage {
             Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {
@@ -119,10 +130,11 @@ impl BlockCheck {
         }
     }
 
-    /// Takes one step back from the checked block towards its target checkpoint. `ancestor` is the checked block or one of its ancestors.
+    /// Takes one step in the search for the target checkpoint of the block that a proposed attestation votes for. The search walks back
+    /// from that block through its parents, and has reached `ancestor`.
     ///
-    /// If `ancestor` is at or before the epoch's first slot, it is the checkpoint. Otherwise the next request tests whether it is on the
-    /// beacon node's canonical chain. If so, the block has the same target as the beacon node's head, and the search ends.
+    /// If `ancestor` is at or before the epoch's first slot, it is the checkpoint. Otherwise the next request tests whether it is
+    /// canonical. If so, the search can stop, because the rest of the way back is the beacon node's own chain, with the same target.
     fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
         if ancestor.slot > self.first_slot {
             self.continue_with(Stage::Canonical(ancestor))
@@ -131,8 +143,8 @@ impl BlockCheck {
         }
     }
 
-    /// Whether a proposal for this duty would skip `block`: its slot lies between the proposal's parent and the duty's slot. Optimistic
-    /// blocks do not count.
+    /// Whether the block proposed for this duty would orphan `block`, because `block` is later than the proposed block's parent and earlier
+    /// than the duty's slot. Always false if `block` is optimistic, meaning that its payload is not yet known to be valid.
     fn is_later(&self, block: &BlockHeader) -> bool {
         self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
     }

@@ -8,9 +8,10 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// The time window, from the start of aggregation, in which the node may repeat its beacon node request to include newly selected
-/// aggregators. After that, a slow beacon node would not respond within the first consensus round. That would delay the aggregates that
-/// were already fetched.
+/// For how long after an aggregation duty starts the node may repeat its beacon node request, to cover validators whose selection proofs
+/// completed during the first one.
+///
+/// A later request might not return within the first consensus round, which would delay the aggregates that were already fetched.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
@@ -29,11 +30,12 @@ impl Engine {
         }
     }
 
-    /// Joins a consensus instance that a peer has started, although this node is not ready to start the duty itself. It is still waiting
-    /// for an aggregator to be selected or, for a payload attestation, for the slot's block.
+    /// Joins a consensus instance that a peer has started, although this node is still waiting to start the duty itself. For aggregation,
+    /// this node does not know yet that a validator is selected as an aggregator. For a payload attestation, it has not seen the slot's
+    /// block.
     ///
-    /// The peer has already seen that selection or block, and the cluster needs this node's vote. This node may never see the selection
-    /// itself, because a restart can lose its partial selection proofs.
+    /// The peer has already seen that selection or block, and the cluster needs this node's vote. This node may never learn of the
+    /// selection itself, because a restart can lose its partial selection proofs.
     pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
@@ -44,8 +46,8 @@ impl Engine {
         self.duties.get(&duty).is_some_and(|state| matches!(state.phase, Phase::AwaitingSelection))
     }
 
-    /// Whether a payload attestation is due, but this node has nothing to propose yet. The local beacon node has returned no data, or data
-    /// that may still change.
+    /// Whether a payload attestation is due, but this node has not started consensus on it for lack of final data. The local beacon node
+    /// has either returned no data, for example because it has not seen the slot's block, or returned data that may still change.
     pub(super) fn awaits_block(&self, duty: Duty) -> bool {
         let awaits = |state: &DutyState| matches!(state.phase, Phase::AwaitingBlock | Phase::WithoutBlock);
         self.duties.get(&duty).is_some_and(awaits)
@@ -74,8 +76,11 @@ impl Engine {
         }
     }
 
-    /// Whether more aggregators became known during the request that just ended, and there is time for another request. Teku's validator
-    /// client sends its selection proofs at the last moment, so they complete in several batches.
+    /// Whether to repeat the beacon node request for aggregates that has just ended. True if more validators' selection proofs made them
+    /// aggregators in the meantime, and there is time for another request.
+    ///
+    /// This happens with Teku's validator client, which sends its selection proofs at the last moment, so that they complete in several
+    /// batches.
     pub(super) fn has_missed_aggregators(&self, duty: Duty) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let (Some(requested), Some(started)) = (&agreement.own.requested, agreement.started) else {
@@ -87,10 +92,10 @@ impl Engine {
         steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
-    /// Falls back on an incomplete set of aggregates or contributions as this node's value. Returns false if there is none.
+    /// Uses an incomplete set of aggregates or sync contributions as this node's input to consensus. Returns false if there is no such set.
     ///
-    /// The node fetches again if more aggregators are selected during its first request. If the second request brings nothing better, the
-    /// first response is used, although it omits those aggregators.
+    /// A beacon node's response is incomplete if more validators were selected as aggregators while the request was in flight. The node
+    /// keeps that response and requests again. This is the fallback for when the new request brings nothing better.
     pub(super) fn fall_back_on_incomplete_value(&mut self, duty: Duty, out: &mut Vec<Output>) -> bool {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return false };
         let Some((value, info)) = agreement.own.incomplete.take() else { return false };
@@ -143,7 +148,8 @@ impl Engine {
         self.duties.get(&duty)?.decision()
     }
 
-    /// Returns which parts of the decided value this node may sign, or `None` before the decision.
+    /// Returns whether slashing protection has allowed this node to sign the duty's decided data, and for which validators. `None` until
+    /// consensus has decided.
     pub(super) fn permit_status(&self, duty: Duty) -> Option<&PermitStatus> {
         self.duties.get(&duty)?.permit()
     }

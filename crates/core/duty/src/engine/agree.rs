@@ -56,8 +56,13 @@ impl Engine {
         }
     }
 
-    /// Stores the values attached to a consensus message, and records which values the message refers to but this node lacks. Returns false
-    /// if the caller must ignore the message, because those values are missing and this node cannot or will not request them.
+    /// Stores the `values` (such as blocks or attestation data) attached to a consensus message, and records the hashes in the message
+    /// whose data this node still lacks.
+    ///
+    /// Returns false if the caller must ignore the message. That happens in two cases:
+    ///
+    /// - Data is missing, and this node is configured for Charon's protocol, which cannot request it.
+    /// - The signer put a hash in a field that its kind of message does not use, which no honest node does.
     fn keep_values(
         &mut self,
         duty: Duty,
@@ -78,7 +83,8 @@ impl Engine {
         Ok(true)
     }
 
-    /// Resumes a duty that was decided by hash alone, if `value` is the missing decided value.
+    /// Resumes a duty for which consensus decided on a hash before this node had the data behind it, such as the block. Does nothing unless
+    /// `value` is that data.
     pub(super) fn supply_decided_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
         let Some(&DutyState { phase: Phase::DecidedWithoutValue { round, leader }, .. }) =
             self.duties.get(&duty)
@@ -115,8 +121,10 @@ impl Engine {
         self.plan_proposal_request(duty);
     }
 
-    /// Schedules a request for the leader's proposed value, if this node has only its hash. Does nothing in a leaderless round 1, where
-    /// each node votes for its own value and ignores the leader's.
+    /// Schedules a request to peers for the value that the round's leader proposed, if this node has only its hash.
+    ///
+    /// Does nothing if the round has no leader. Among Phalanx nodes, round 1 of an attestation or payload attestation has none: each node
+    /// votes for its own data.
     fn plan_proposal_request(&mut self, duty: Duty) {
         let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
         let agreement = self.agreement(duty);
@@ -259,8 +267,10 @@ impl Engine {
         out.push(Output::Consult { duty, value, request });
     }
 
-    /// Starts the first check of the block that a value builds on or attests to. If the beacon node does not know the block, the engine
-    /// repeats the check later.
+    /// Asks the beacon node whether it knows and has verified the block that a consensus proposal depends on: a proposed block's parent, or
+    /// an attestation's head. `value` is the proposal's hash.
+    ///
+    /// Sends only the first request for each block. If the block is unknown, the duty engine retries later.
     fn check_block(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(block) = self.content(duty, &value).and_then(Content::basis) else { return };
         if let Entry::Vacant(unknown) = self.agreement(duty).own.blocks.entry(block) {
@@ -269,7 +279,8 @@ impl Engine {
         }
     }
 
-    /// Rejects a proposed value. `rejection` is set if the reason comes from the ledger.
+    /// Rejects the consensus proposal whose hash is `value`, for `reason`. If the slashing protection database caused this, `rejection`
+    /// holds its detailed error.
     fn refuse_value(
         &mut self,
         duty: Duty,
@@ -363,8 +374,11 @@ impl Engine {
         self.plan_value_request(duty, value);
     }
 
-    /// Returns the consensus leader that proposed the decided block, and the node that should have led according to the leader rotation.
-    /// `None` if this node has not seen the proposal.
+    /// Returns who led the consensus on the decided block, whose hash is `value`. The result names two nodes: the one that first proposed
+    /// the block, and the one that was expected to.
+    ///
+    /// The expected node is the first available one in the leader rotation. The two differ if a later leader took over. Returns `None` if
+    /// this node has not seen the proposal.
     fn lead_of(&self, duty: Duty, value: Hash) -> Option<Lead> {
         let agreement = self.duties.agreement(&duty)?;
         let leader = agreement.values.proposer(&value)?;
@@ -374,12 +388,14 @@ impl Engine {
         Some(Lead { turn, leader })
     }
 
-    /// Whether the value is a block that the cluster would refuse for its fee recipient.
+    /// Whether `content` is a block that would be rejected because its fee recipient is not one that the cluster has configured for the
+    /// validator.
     pub fn pays_other_address(&self, duty: Duty, content: &Content) -> bool {
         self.check_without_beacon_node(duty, content) == Err(Reason::WrongFeeRecipient)
     }
 
-    /// Runs the checks on a value that do not need a beacon node.
+    /// Checks `content`, such as a block or attestation data, against the duty and the cluster's configuration only. For example, a block
+    /// must have the right slot, fork and fee recipient.
     pub(super) fn check_without_beacon_node(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
         let Config { takes_builders, validators, .. } = &self.config;
         validation::decision(content, duty, self.window.spec(), *takes_builders, validators)

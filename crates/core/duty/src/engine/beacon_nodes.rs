@@ -23,13 +23,13 @@ use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
-    /// The next slot in which to poll the beacon nodes for their checkpoints. `next_review` is the next slot in which to reassess their
-    /// health.
+    /// The next slot in which to request attestation data from this node's beacon nodes, to compare their source and target checkpoints.
+    /// `next_review` is the next slot in which to reassess their health.
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
-    /// Whether the local beacon nodes disagree with the source checkpoint that the cluster decided on. Keeps its last value while the vote
-    /// among those beacon nodes has no winner.
+    /// Whether the majority of this node's beacon nodes report a different source checkpoint from the attestation data that the cluster
+    /// decided on. Left unchanged while there is no majority.
     pub(super) disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
@@ -47,7 +47,8 @@ impl BeaconWatch {
         }
     }
 
-    /// Returns when to poll checkpoints next. That is when attestations are due, since the slot's block has arrived by then.
+    /// Returns when to next poll this node's beacon nodes for their source and target checkpoints. The poll runs once per slot when
+    /// attestations are due, since the slot's block has normally arrived by then.
     pub(super) fn poll_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
@@ -172,10 +173,10 @@ impl Engine {
         }
     }
 
-    /// Withdraws this node's own attestation data, and its acceptance of other nodes' data, if the source or target differs from
-    /// `confirmed`.
+    /// Stops supporting attestation data in consensus if its source or target differs from `confirmed`, the checkpoints that this node's
+    /// beacon nodes now agree on. Discards this node's own data, and marks data that it had accepted from peers for validation again.
     ///
-    /// Otherwise this node would keep sending PREPARE for that data in later rounds. Several operators could then each accept the same
+    /// Otherwise this node would keep voting (PREPARE) for that data in later rounds. Several operators could then each accept the same
     /// wrong data during a short outage of their main beacon node, and together form a quorum for it.
     fn withdraw_unconfirmed_values(
         &mut self,
@@ -203,11 +204,12 @@ impl Engine {
         }
     }
 
-    /// Whether this node may send PREPARE for attestation data whose target differs from its own. Targets differ when an epoch's first
-    /// block is late.
+    /// Whether this node may vote in consensus for a leader's attestation data, although its own data has a different target checkpoint.
+    /// This happens when an epoch's first block is late, and only one of the two nodes had seen it.
     ///
-    /// An attestation with an outdated target earns only the source reward. So such data is accepted only if a quorum of nodes has already
-    /// voted for it, because QBFT may then force all later leaders to re-propose it.
+    /// - If the leader had seen the block, its data is accepted only once this node's beacon nodes have verified the block too.
+    /// - If the leader had not, its data would earn only the source reward. It is accepted only if a quorum has already voted for it,
+    ///   because QBFT may then allow no other data to be proposed.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let Some(data) = value.content.attestation_data() else { return false };
@@ -244,8 +246,10 @@ impl Engine {
 
     /// Whether this node's attestation data has the wrong target, because the epoch's first block arrived after the data was fetched.
     ///
-    /// Proposing such data wastes time: peers with that block reject it, and any proposal doubles the round's timeout. Half a slot after
-    /// the attestation is due, this returns false, because a wrong target is then better than no attestation.
+    /// Proposing such data in consensus wastes time. Peers with that block reject it, and the round fails slowly, because QBFT doubles a
+    /// round's timeout once its leader has proposed.
+    ///
+    /// From half a slot after the attestation is due, this returns false, because a wrong target is then better than no attestation.
     pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
         agreement.own.attestation.is_some_and(|own| {
             let due = self.window.due(Duty::new(own.slot, DutyKind::Attester));

@@ -5,8 +5,10 @@ use super::Engine;
 use crate::{Content, Duty, HeadPayload, Output};
 
 impl Engine {
-    /// Computes and caches the value of a block's bid. That value depends on which trusted builder signed the bid. Finding the signer takes
-    /// milliseconds, and a block is validated many times.
+    /// Computes what a block's builder bid is worth, and caches the result.
+    ///
+    /// The worth depends on which builder signed the bid, because each builder's promised payments are trusted only up to a configured
+    /// limit. Identifying the signer takes milliseconds, which is too slow to repeat each time the block is validated.
     pub(super) fn appraise_bid(&mut self, duty: Duty, content: &Content) {
         let Content::Proposer { proposal, .. } = content else { return };
         let Some(bid) = proposal.builder_bid() else { return };
@@ -15,8 +17,8 @@ impl Engine {
         agreement.own.bids_gwei.entry(proposal.block_root()).or_insert_with(appraise);
     }
 
-    /// Records which execution payload a beacon node's head block commits to (Gloas). A leader's block can then be checked against that
-    /// payload, without waiting for this node to build its own block.
+    /// Records which execution payload a beacon node's head block commits to (Gloas). This node can then check that the consensus leader's
+    /// block builds on that payload, without waiting for its own beacon node to build a block for comparison.
     pub(super) fn note_head_payload(&mut self, duty: Duty, payload: HeadPayload, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.own.head_payloads.insert(payload.block, payload);

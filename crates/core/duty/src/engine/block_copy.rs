@@ -14,8 +14,8 @@ use crate::held_payload::needs_payload;
 use crate::state::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 
-/// How long a signed blinded block gets to reach this node's beacon nodes, as a fraction of a slot (1/n). After that, this node requests
-/// the full block from its peers in order to publish it.
+/// After a blinded block is fully signed, this node waits 1/`SPREADING_PART` of a slot for its beacon nodes to see the block. If they do
+/// not, it requests the full block from its peers in order to publish it.
 const SPREADING_PART: i64 = 12;
 
 /// If a signed blinded block does not appear on chain, this node requests the full block from its peers in order to publish it. This is the
@@ -38,7 +38,9 @@ impl Engine {
         }
     }
 
-    /// Requests the full block from the peers. All peers are queried, because the leader may have proposed a block that another node built.
+    /// Asks the peers for the full version of a signed blinded block that has not appeared on chain, so that this node can publish it. All
+    /// peers are queried, because the leader may have proposed a block that another node built.
+    ///
     /// A node without a healthy beacon node sends no request: it could neither check whether the block is on chain nor publish it.
     pub(super) fn request_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(root) = self.unseen_block(duty).map(|block| block.block_root()) else { return };
@@ -52,9 +54,9 @@ impl Engine {
 
     /// Handles a peer's request for the full block that this node built. Peers request it when they do not see it on chain.
     ///
-    /// The block is sent only once, to the (f + 1)-th peer that requests it. That peer then publishes it. Earlier and later requesters get
-    /// no response. Fewer than f + 1 requests do not show that publication failed: the requesters may be Byzantine, or have faulty beacon
-    /// nodes.
+    /// Up to f peers, the number of faulty nodes tolerated, may be Byzantine or have faulty beacon nodes. So it takes f + 1 requests to
+    /// show that publication failed. The block is then sent only once, to the (f + 1)-th requester, which publishes it. The other
+    /// requesters get no response.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,
@@ -76,7 +78,8 @@ impl Engine {
         }
     }
 
-    /// Publishes the full block that this node requested from its peers, unless it has appeared on chain in the meantime.
+    /// Publishes a full block received from a peer, unless it has appeared on chain in the meantime. This node requested it because the
+    /// cluster signed only the blinded block, and the node with the payload seemed to have failed to publish it.
     pub(super) fn handle_whole_block(
         &mut self,
         from: PeerIndex,
@@ -102,9 +105,11 @@ impl Engine {
         self.publish_signatures(duty, complete.collect(), out);
     }
 
-    /// Returns the decided blinded block if it is fully signed, but no local beacon node has seen it. Its publication may then have failed,
-    /// so this node may have to fetch the full block and publish it. `None` if this node has the payload itself, or if the block can be
-    /// published without one.
+    /// Returns the decided blinded block if the cluster has signed it, but no local beacon node has seen it on chain. The node that built
+    /// it may have failed to publish it, so this node may have to fetch the full block and do so.
+    ///
+    /// Returns `None` if there is nothing to fetch: this node already has the payload, an external builder holds it, or the fork is Gloas
+    /// or later.
     fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
         let state = self.duties.get(&duty)?;
         let block = self.decided_block(duty)?;

@@ -14,7 +14,8 @@ use crate::{
     FetchInfo, Head, Output, Reason, Value,
 };
 
-/// How long the priority exchange waits for late peers, as in Charon. Capped at half a slot on chains with short slots.
+/// How long to wait for late peers when the nodes exchange their supported versions, protocols and block types (Charon's priority
+/// protocol). The timeout matches Charon's, but is capped at half a slot on chains with short slots.
 const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
 /// How long before the start of the slot, by the peers' clocks, this node may request a block from its beacon node. If the local clock is
@@ -77,7 +78,7 @@ impl Engine {
         running
     }
 
-    /// Starts a scheduled duty.
+    /// Takes the first step of a duty that has become due. For most kinds, that is to fetch the data to sign and start consensus on it.
     pub(super) fn begin_duty(&mut self, duty: Duty, out: &mut Vec<Output>) {
         match duty.kind {
             DutyKind::BuilderRegistration if self.config.takes_builders => {
@@ -125,9 +126,10 @@ impl Engine {
         }
     }
 
-    /// Starts consensus on the preferences that the nodes have in common, such as accepted block types. The nodes have just sent each other
-    /// their preferences, and `value` is this node's view of the result. This call is what starts the `InfoSync` duty, which is not in the
-    /// schedule.
+    /// Starts consensus on the versions, protocols and block types that the nodes have in common. The nodes have just exchanged their
+    /// lists, and `value` is the common list as this node computed it.
+    ///
+    /// This consensus runs as the `InfoSync` duty, which is started here instead of by the duty schedule.
     pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
@@ -160,7 +162,12 @@ impl Engine {
         steps(duty.kind).assignments(self.view(), duty.slot)
     }
 
-    /// Requests a value from the local beacon node, unless a request is running or the value would be of no use.
+    /// Requests the duty's data to sign, such as a block, from the local beacon node. Does nothing if a request is already running, or if
+    /// the data is not needed.
+    ///
+    /// While consensus is running, the data is needed only if this node votes. Once consensus has finished, it is needed only if this node
+    /// knows just the hash of the agreed attestation or payload attestation. The beacon node probably returns the same data, which saves a
+    /// peer from sending it.
     pub(super) fn fetch_own_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(request) = self.fetch_request(duty) else { return };
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
@@ -201,8 +208,8 @@ impl Engine {
         out.push(request);
     }
 
-    /// Returns when to request the block, if this node's clock is so fast that the request must wait. The node waits until the slot is
-    /// about to start on a quorum of nodes' clocks. No quorum could decide before then anyway.
+    /// Returns the time to which the block request must be postponed because this node's clock is ahead of its peers', or `None` if it need
+    /// not wait. The node waits until the slot is about to start for a quorum of nodes, since consensus cannot decide before then anyway.
     fn postponed_request(&self, duty: Duty) -> Option<Time> {
         if duty.kind != DutyKind::Proposer {
             return None;
@@ -264,8 +271,8 @@ impl Engine {
         self.finish_fetch(duty, source, Some((value, info)), out);
     }
 
-    /// Handles a beacon node's response for a duty, or its failure to return one. If the duty queries several beacon nodes and chooses one
-    /// response (a fan-out), the result goes to that fan-out. Otherwise it becomes the value that this node proposes in consensus, or
+    /// Handles a beacon node's response for a duty, or its failure to return one. If several beacon nodes are being queried in parallel,
+    /// the result is recorded so that one response can be chosen. Otherwise it becomes the value that this node proposes in consensus, or
     /// counts as a failed fetch.
     pub(super) fn finish_fetch(
         &mut self,
@@ -310,7 +317,8 @@ impl Engine {
         }
     }
 
-    /// Adopts the value as this node's proposal, unless this node would reject it from a peer.
+    /// Adopts `value`, the duty's data as this node obtained it, as what this node proposes when it leads a consensus round. The value is
+    /// dropped if it fails the validation that a peer's proposal would get.
     pub(super) fn take_own_value(
         &mut self,
         duty: Duty,

@@ -8,14 +8,15 @@ use crate::missed::{Delays, MissCause};
 use crate::state::Times;
 use crate::{Assignment, Duty, DutyKind, PartialSet};
 
-/// Signing and the exchange of partial signatures need about one twelfth of a slot.
+/// Signing and exchanging partial signatures take about 1/`SIGNING_PART` of a slot. If an earlier step left less time than that, it is
+/// blamed for the missed duty.
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
-    /// Records the time at which this node asks the slashing ledger for permission to sign the duty.
+    /// Records the time at which this node asks the slashing DB for permission to sign the duty.
     ///
-    /// The validator client gets no data to sign until the ledger agrees, and it stops waiting at the end of the duty's slot. So if that
-    /// slot is already over, this also records why the node did not ask sooner, to explain the miss.
+    /// The node may have held this request back, for example during a doppelganger check. If the duty's slot is already over, the validator
+    /// client has stopped waiting and the duty is missed. The reason for the delay is then stored, to report as the cause.
     pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
@@ -30,7 +31,8 @@ impl Engine {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }
 
-    /// Returns what delayed the duty, specifically for `assignment` if one is given.
+    /// Returns what delayed the duty. `assignment` selects one validator's signature within the duty. If it is given, the result also
+    /// covers causes that affect only that signature, such as late partial signatures.
     pub(super) fn delays(&self, duty: Duty, assignment: Option<&Assignment>) -> Delays {
         let Some(state) = self.duties.get(&duty) else { return Delays::default() };
         let sign_from = self.window.deadline(duty).0.saturating_sub(self.window.slot_ns() / SIGNING_PART);
@@ -77,8 +79,8 @@ impl Engine {
     /// Whether to blame a missed proposal on the local beacon node building the block too slowly. True if building took at least half of
     /// the time from the start of the slot to the duty's expiry.
     ///
-    /// If too few peers are connected for a quorum, the missing peers normally explain the miss. The block must then also have arrived
-    /// after the duty expired, when even a quorum could not have used it.
+    /// While too few peers are connected for a quorum, the missing peers are blamed instead, unless the block arrived only after the duty
+    /// had expired.
     fn is_block_late(&self, duty: Duty, times: Times) -> bool {
         let Some(fetched) = times.fetched else { return false };
         let due = self.window.due(duty);
@@ -90,8 +92,10 @@ impl Engine {
         fetched.0 - requested_at.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
     }
 
-    /// Whether slashing protection took so long to allow signing that the signer had too little time left. Signers give up at the end of
-    /// the duty's slot.
+    /// Whether the slashing DB was so slow to allow signing that it is to blame for a missed duty.
+    ///
+    /// Signing needs about a twelfth of a slot (`SIGNING_PART`), and must finish by the end of the duty's slot at the latest. The DB is to
+    /// blame if it took at least a twelfth of a slot to respond, and left too little time for signing.
     fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
         let gives_up =
@@ -108,7 +112,8 @@ impl Engine {
         }
     }
 
-    /// Records a peer's partial signatures for a duty that has expired but is not yet reported, so that the peer is not listed as absent.
+    /// Records that a peer's partial signatures arrived after the duty's deadline. If the duty's `DutyReport` has not been emitted yet, it
+    /// will then not list the peer as absent.
     pub(super) fn note_late_partials(&mut self, from: PeerIndex, set: &PartialSet) {
         if self.now >= self.window.deadline(set.duty)
             && let Some(state) = self.duties.get_mut(&set.duty)

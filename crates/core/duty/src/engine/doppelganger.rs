@@ -69,7 +69,11 @@ impl Engine {
         }
     }
 
-    /// Notes that a peer has sent partial signatures for the duty.
+    /// Counts a peer that has sent partial attestation signatures towards ending this node's doppelganger check early. Ignores other
+    /// duties.
+    ///
+    /// Once more peers are signing than could be faulty, an honest one has already checked the same validators, so the check ends. This
+    /// shortcut does not apply after a restore from backup.
     pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, duty: Duty, out: &mut Vec<Output>) {
         if duty.kind != DutyKind::Attester || !self.is_other_peer(peer) {
             return;
@@ -81,9 +85,11 @@ impl Engine {
         }
     }
 
-    /// After a restore from a backup, has a worker verify one of a peer's partial signatures against this node's cluster lock. Success
-    /// shows that the peer still uses the same set of key shares. The combined signature would not show that, because old and new shares
-    /// combine to the same signature.
+    /// Starts a background job that verifies a peer's partial signature against that peer's public key share in this node's cluster lock.
+    ///
+    /// Used only after a restore from backup, when the cluster may have replaced its key shares since the backup. A valid signature shows
+    /// that the peer still uses the restored set. The combined signature would not show that, because old and new shares combine to the
+    /// same signature.
     pub(super) fn sample_share(
         &mut self,
         peer: PeerIndex,

@@ -28,22 +28,24 @@ const LONG_RETRY_DELAY_MS: i64 = 1_000;
 /// How long to wait for a beacon node that has a newer head than the best response so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// The longest wait for a slow beacon node while there is no good response yet. What happens after the wait depends on the responses:
+/// How long to wait for a good response from the beacon nodes before falling back to a last resort. The last resort is one of these:
 ///
-/// - If only a beacon node that is behind has responded, its response is used.
-/// - If none has returned a block, the lower-ranked (reserve) beacon nodes are queried too.
-/// - If none has returned attestation data, this node tells its peers not to wait for it.
+/// - Use the response of a beacon node that is behind.
+/// - If there is no block yet, query the lower-ranked beacon nodes too.
+/// - If there is no attestation data yet, tell the peers to run consensus without waiting for this node.
+///
+/// The wait starts with the request. For the last case, it starts when the attestation is due.
 const LAST_RESORT_MS: i64 = 2_000;
 
-/// How long into the slot to wait for the remaining beacon nodes' blocks, once one beacon node has returned a block. The consensus leader
-/// needs the rest of its time to send the proposal to its peers.
+/// How many milliseconds into the slot to keep waiting for a better block, when several beacon nodes were asked to build one and at least
+/// one has delivered. Stopping then leaves the consensus leader time to send the chosen block to its peers before its round ends.
 const BUILDING_MS: i64 = 400;
 
-/// How long into the slot to wait for the remaining beacon nodes' blocks, if the cluster accepts builder blocks before Gloas. Longer than
-/// `BUILDING_MS`, because MEV-boost waits nearly a second for bids.
+/// Once one beacon node has returned a block, how long into the slot to wait for the other beacon nodes' blocks. Replaces `BUILDING_MS` in
+/// slots before the Gloas fork, if the cluster accepts builder blocks. It is longer because MEV-boost waits nearly a second for bids.
 const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
-/// The next action of a fan-out to the beacon nodes.
+/// What to do next while requesting a duty's attestation data or block from several beacon nodes and choosing one response.
 enum Next {
     Choose(BeaconNodeId),
     Request(Vec<BeaconNodeId>),
@@ -63,7 +65,8 @@ struct AttestationRank {
 }
 
 impl Engine {
-    /// Whether the duty's value is chosen by a fan-out to the beacon nodes. Otherwise the first response is used.
+    /// Whether this node compares its beacon nodes' responses to choose the duty's data (a *fan-out*), instead of using the first response.
+    /// This applies to attestations, and to blocks if there are several beacon nodes.
     pub(super) fn uses_fan_out(&self, duty: Duty) -> bool {
         match duty.kind {
             DutyKind::Attester => self.beacon.local.len() > 0,
@@ -138,11 +141,11 @@ impl Engine {
         }
     }
 
-    /// Starts a timer for the beacon node request that fetches the duty's data. When the timer fires, peers are told not to wait for this
-    /// node.
+    /// Starts a timer of `LAST_RESORT_MS` for the beacon node request that fetches the duty's data. If no response has arrived by then,
+    /// this node tells its peers to run consensus without waiting for it.
     ///
     /// This is for duties that send one request instead of querying several beacon nodes. Block proposals get no timer, because it would
-    /// fire too late to save the block.
+    /// fire too late for a peer to take over and publish the block in time.
     pub(super) fn watch_request(&mut self, duty: Duty) {
         let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
@@ -264,10 +267,11 @@ impl Engine {
         request.tries < QUICK_TRIES && (has_updates || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
-    /// Returns the next step in choosing among the beacon nodes' blocks.
+    /// Returns the next step in getting a block from several beacon nodes: send requests, wait, choose a block, or give up.
     ///
-    /// A block is requested from every beacon node in `Ranking::preferred`. This node waits only for those that are up to date with its
-    /// chain head. It waits until the deadline for building blocks, or until shortly after the first response if that is later.
+    /// The preferred beacon nodes are all asked at once, and the others only as a last resort. After the first usable block, this node
+    /// waits briefly (`GRACE_MS`) for better ones, and at least until the slot's deadline for building blocks. It does not wait for beacon
+    /// nodes that lag behind the chain head.
     fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;
@@ -316,7 +320,8 @@ impl Engine {
         }
     }
 
-    /// Returns how long into the slot to wait for blocks from additional beacon nodes.
+    /// Returns the deadline for the other beacon nodes' blocks once one has returned a block, in milliseconds from the start of the slot.
+    /// It is later if the cluster accepts builder blocks, because collecting bids takes time.
     fn building_ms(&self, slot: Slot) -> i64 {
         let fork = self.config.spec.fork_at(self.config.spec.epoch_of(slot));
         if !self.config.takes_builders_in(fork) {

@@ -1,8 +1,9 @@
-//! Infers a consensus decision from peers' partial signatures (docs/decisions/0015-signatures-show-a-decision.md).
+//! Infers a consensus decision from peers' partial signatures, for when too few COMMIT votes arrive
+//! (docs/decisions/0015-signatures-show-a-decision.md).
 //!
-//! A Charon node leaves a consensus instance as soon as it has decided. It drops its unsent votes and no longer responds to ROUND_CHANGE,
-//! so this node may never get its COMMIT. If a second peer fails, the remaining COMMITs may be too few for a quorum. This node would then
-//! never decide, and so never contribute its partial signature.
+//! This is needed with peers that run Charon, Obol's distributed validator client. A Charon node stops taking part in consensus as soon as
+//! it has decided, so its COMMIT may never arrive. If another peer is down as well, this node may get no quorum of COMMITs. It would then
+//! never decide, and so never sign.
 
 use qbft::Hash;
 
@@ -16,7 +17,8 @@ use crate::{Duty, Output, Value};
 const GRACE_MS: i64 = 250;
 
 impl Engine {
-    /// If this node has not decided the duty yet, schedules a check of whether the peers' partial signatures reveal the decided value.
+    /// If this node has not decided the duty yet, schedules an attempt to infer the consensus decision from the peers' partial signatures.
+    /// An honest peer signs only the decided value, so enough matching signatures identify it.
     pub(super) fn plan_to_follow_peers(&mut self, duty: Duty) {
         if self.duties.get(&duty).is_some_and(|state| state.is_agreeing() && !state.signatures.is_empty()) {
             let at = self.now.plus_ms(GRACE_MS);
@@ -32,11 +34,10 @@ impl Engine {
         }
     }
 
-    /// Infers the decided value from the peers' partial signatures. Each candidate value determines which messages the validators have to
-    /// sign. Returns a candidate's hash if each of its messages has been signed by f + 1 peers.
+    /// Infers the consensus decision from the peers' partial signatures. Returns a candidate value's hash if f + 1 peers have signed each
+    /// message that this value requires. At most f nodes are faulty, and an honest peer signs only what it has decided.
     ///
-    /// At least one of those peers is honest, and signs only what it has decided. The signatures need not be verified, since each arrived
-    /// over its peer's own connection.
+    /// The signatures need not be verified. Only the sender's identity matters, and its connection already authenticates that.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;

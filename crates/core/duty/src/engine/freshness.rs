@@ -30,7 +30,8 @@ impl Engine {
             && self.is_before_head(parent)
     }
 
-    /// Whether the payload attestation data points to an earlier block, even though the slot's block is the head.
+    /// Whether `data` refers to a block from before `slot`, although this node's head is already the block of `slot`. Always false once the
+    /// payload attestation is due.
     pub(super) fn is_payload_vote_stale(&self, slot: Slot, data: &PayloadAttestationData) -> bool {
         self.now < chain::payload_attestation_due(slot, &self.window)
             && self.schedule.head().is_some_and(|head| head.slot == slot)
@@ -45,7 +46,8 @@ impl Engine {
         if is_recent && !head.is_optimistic && self.is_before_head(reported) { head.root } else { reported }
     }
 
-    /// Whether a local beacon node announced `block` for an earlier slot than that of this node's current chain head.
+    /// Whether `block` is from an earlier slot than this node's current head. False if none of this node's beacon nodes has announced
+    /// `block`, because its slot is then unknown.
     fn is_before_head(&self, block: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         self.beacon.local.slot_of(block).is_some_and(|slot| slot < head.slot)

@@ -1,12 +1,12 @@
-//! The gate: all rules that decide whether this node signs. An attestation or a block passes the gate at three points.
+//! All rules that decide whether this node signs. An attestation or a block is checked at three points:
 //!
-//! 1. [`request_permit`](Engine::request_permit): before a permit for the decided value is requested from the ledger. No other code
-//!    requests permits.
+//! 1. [`request_permit`](Engine::request_permit): before asking the slashing DB for permission to sign the decided value. No other code
+//!    asks for that permission.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
-//! Other modules collect the evidence for stopping: an outdated ledger (the rollback check), a doppelganger, or a slashed validator (the
-//! brake). Only this module acts on that evidence.
+//! Other modules detect the reasons to stop signing: an outdated slashing DB, a doppelganger, or a slashed validator. Only this module acts
+//! on them.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +20,14 @@ use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 
-/// Whether the engine may request a permit from the ledger to sign a decided attestation or block.
+/// Whether this node may ask the slashing DB for permission to sign an attestation or block that consensus has decided.
 enum RequestVerdict {
     /// Nothing blocks signing so far, so the engine asks slashing protection (the ledger) for permission to sign.
     Open,
     /// Signing is paused for the given `Reason`, so slashing protection is not asked yet. The engine tries again whenever that reason may
     /// no longer apply.
     Wait(Reason),
-    /// The request is refused for these validators, for the rest of this duty.
+    /// These validators may not sign for this duty, so the slashing DB is not asked, now or later. Holds the reason for each validator.
     Closed(Vec<(GroupKey, Rejection)>),
 }
 
@@ -57,10 +57,10 @@ impl Engine {
         }
     }
 
-    /// Decides whether to request the slashing ledger's permit to sign `items` now, to wait, or to refuse them.
+    /// Decides whether to ask the slashing DB now for permission to sign `items`, to wait, or to refuse them.
     ///
-    /// Sets `has_withheld` if the request has to wait because the node cannot sign at present. The engine then retries once the node can
-    /// sign again.
+    /// If the wait is because signing is suspended, for example during the rollback check, sets `has_withheld`. That flag makes the duty
+    /// engine retry when signing resumes.
     fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
@@ -86,7 +86,8 @@ impl Engine {
         )
     }
 
-    /// Returns why this node has stopped signing all attestations and blocks, even those that its ledger has permitted.
+    /// Returns why this node has stopped signing all attestations and blocks: a validator was slashed, or its key shares seem to have been
+    /// replaced. Such a halt applies even to messages that the slashing DB has already allowed.
     fn halt_reason(&self) -> Option<Reason> {
         if self.brake.is_engaged() {
             return Some(Reason::Brake);
@@ -100,8 +101,9 @@ impl Engine {
 
     /// Halts or resumes the signing of attestations and blocks.
     ///
-    /// Pass `true` while more than f peers announce key shares from an unknown cluster lock. The cluster may have replaced this node's
-    /// shares, so signing halts. Signing requests are withheld during the halt, and are retried when `false` is passed.
+    /// Pass `true` while more peers than the cluster tolerates as faulty report using key shares from a cluster lock that this node does
+    /// not know. A resharing may then have replaced this node's shares. Signing requests are withheld during the halt, and are retried when
+    /// `false` is passed.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -109,13 +111,12 @@ impl Engine {
         }
     }
 
-    /// Returns why this node must not sign a decided attestation yet. Either the local beacon nodes contradict the source checkpoint, or
-    /// they have not confirmed it. In the second case, this function polls their checkpoints.
+    /// Returns why this node must not yet sign the attestation that the cluster agreed on, or `None` if it may. The other nodes can agree
+    /// without this node's vote, so the source checkpoint must be checked against the local beacon nodes. They may contradict it, or may
+    /// not have confirmed it yet. In the second case, this function polls them again.
     ///
-    /// The check is needed because a quorum of other nodes can decide on a source without this node's vote.
-    ///
-    /// Always returns `None` if the signing threshold is no larger than the consensus quorum. The nodes that decided can then complete the
-    /// signature on their own, so refusing would not stop the attestation.
+    /// The check applies only if the signing threshold is higher than the consensus quorum. Otherwise the nodes that agreed can complete
+    /// the signature on their own, so refusing would not stop the attestation.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -137,7 +138,7 @@ impl Engine {
         if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
-    /// Retries every request for the slashing ledger's permit to sign that was held back because this node could not sign at the time.
+    /// Tries again to get the slashing DB's permission to sign, for each duty that was put on hold while this node's signing was paused.
     pub(super) fn retry_withheld_permits(&mut self, out: &mut Vec<Output>) {
         self.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
@@ -146,7 +147,8 @@ impl Engine {
         }
     }
 
-    /// Handles the ledger's response, which grants or refuses a permit. Then responds to the validator client's pending requests.
+    /// Handles the slashing DB's response, which grants or refuses permission to sign the duty's attestation or block. Then responds to the
+    /// validator client's pending requests.
     pub(super) fn handle_permit_response(
         &mut self,
         duty: Duty,
@@ -200,15 +202,18 @@ impl Engine {
         permit_status.allows(key, signing_root)
     }
 
-    /// Returns why the signatures for this non-slashable duty must be held back right now, or `None` if they need not be.
+    /// Returns why this node must not sign this kind of non-slashable duty right now, or `None` if it may.
+    ///
+    /// Beacon nodes may count aggregates, sync committee duties and payload attestations as validator activity, which would keep a
+    /// doppelganger check from ending. So these are held back during such a check, and while signing is halted after a slashing.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes permits after another process has signed with this node's key shares. Only the validators in `keys` are checked.
+    /// Stops this node from signing attestations and blocks that might conflict with signatures from a second process that uses the same
+    /// key shares. The slashing DB may already have given its permission (a permit) for them, because it does not know of those signatures.
     ///
-    /// A validator loses its permit if its message might conflict with the other process's signatures. The other validators keep their
-    /// permits.
+    /// Only the validators in `keys` are checked. Those without a possible conflict keep their permission.
     pub(super) fn revoke_conflicting_permits(&mut self, keys: &BTreeSet<GroupKey>) {
         let mut to_revoke = Vec::new();
         for (duty, state) in self.duties.iter() {
@@ -228,8 +233,8 @@ impl Engine {
         }
     }
 
-    /// Returns the validators in `permit` for which a duplicate of this node, running with the same key shares, may have signed a
-    /// conflicting message. The ledger granted the permit before the duplicate was detected.
+    /// Returns the validators that must not sign, although the slashing DB has allowed it in `permit`. A second process with this node's
+    /// key shares may have signed a conflicting message for them, which the slashing DB did not know.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()

@@ -162,11 +162,11 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// Returns the recipients of every set of partial signatures after the first. A set holds one signature per validator, so a validator
-    /// in several sync subcommittees needs several sets.
+    /// Returns the peers that can be sent more than one message of partial signatures for a duty. A message holds one signature per
+    /// validator, so a validator in several sync subcommittees needs several messages.
     ///
-    /// Older Charon versions get only the first set, which has each validator's highest subcommittee. They keep just one signature per
-    /// validator: the first to arrive. Messages can be reordered, so sending them more sets could make them keep the wrong one.
+    /// Older Charon versions are left out, and get only the first message, which has the signatures that they need. They keep just the
+    /// first signature to arrive for each validator. Messages can be reordered, so sending more could make them keep the wrong one.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];

@@ -1,5 +1,10 @@
-//! Two consensus optimisations of the fast protocol, which a cluster uses when it has no Charon-only nodes. In round 1, each node votes for
-//! its own value without waiting for a leader. And nodes can agree to skip a round before its timer expires.
+//! Two shortcuts that speed up QBFT consensus:
+//!
+//! - For some duties, such as attestations, each node votes for its own data in round 1 without waiting for a leader.
+//! - Nodes can agree to skip a round before its timer expires.
+//!
+//! Both belong to Phalanx's own peer protocol (the fast protocol). They are off while a peer speaks only the protocol of Charon, Obol's
+//! distributed validator client.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +15,15 @@ use crate::agreement::{Agreement, ValueStatus};
 use crate::presence::SLOW_ROUND_NS;
 use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 
-/// The time from the start of the slot that a leader is given to propose its block. This node's round timeout never expires before then,
-/// even if its own block is ready sooner.
+/// How long after the start of the slot a consensus leader is given to propose its block. Until then, this node does not ask to skip the
+/// round because of a timeout, even if its own beacon node has built a block sooner.
 const BUILD_BUDGET_MS: i64 = 500;
 
 /// Replaces `BUILD_BUDGET_MS`, the time that a leader is given to propose its block, if the cluster accepts builder blocks. It is longer
 /// because beacon nodes wait up to a second for bids.
 ///
-/// The value covers the whole first round of the QBFT timer. If the round could be skipped earlier, a dishonest next leader could take
-/// over, and divert the block's fees through its own builder.
+/// It equals the full length of a block's first QBFT round. With less time, an honest leader that is waiting for bids could be skipped. A
+/// dishonest next leader could then divert the block's fees through its own builder.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
@@ -29,8 +34,12 @@ const BLOCK_VOTES_MS: i64 = 1_000;
 const BYTE_NS: i64 = 320;
 
 impl Engine {
-    /// Applies the fast protocol's shortcuts to the duty's consensus instance: voting for this node's own data in round 1 without a leader,
-    /// and skipping rounds early. Called whenever the instance, this node's data or the peers change.
+    /// Applies the two shortcuts that Phalanx's fast protocol adds to QBFT:
+    ///
+    /// - For attestations and payload attestations, this node votes for its own data in round 1, without waiting for a leader.
+    /// - It asks its peers to skip a failing round before the round's timer expires.
+    ///
+    /// Called whenever the duty's consensus state, this node's data or the peers change.
     pub(super) fn apply_fast_rules(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.speaks_fast() || self.voting_agreement(duty).is_none() {
             return;
@@ -45,20 +54,20 @@ impl Engine {
 
     /// Returns the duty's consensus state if this node is voting in it.
     ///
-    /// While the engine executes the outputs of a QBFT step, the QBFT instance may already be in a later round than the `Agreement`, or
-    /// have decided. This returns `None` while the two differ, so that the fast protocol's rules do not act on an outdated round.
+    /// Also returns `None` while `Agreement::round` is out of date, so that the caller does not vote in or skip an old round. That happens
+    /// when the QBFT state machine has advanced or decided, and its outputs are still being processed.
     fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
     }
 
-    /// Switches to the slow QBFT timer while the network is too slow for a round to finish in time.
+    /// Switches to the slow QBFT timer, which gives each round more time, while the network is too slow for a normal round to finish.
     ///
-    /// Only measured round-trip times trigger the switch. The adaptive round timeout alone does not, because it also grows while beacon
-    /// nodes disagree or too few nodes run. The normal QBFT timer must still end rounds in those cases.
+    /// This node's measured round-trip times must show the slowness. Repeated timeouts are not enough, because they also occur while beacon
+    /// nodes disagree or too few nodes run. Rounds must keep their normal length in those cases.
     ///
-    /// A node also switches if f + 1 peers report slow links. Every quorum includes one of those peers, so starting the next round before
-    /// they do is useless.
+    /// The node also switches if more peers report slow links than the cluster tolerates as faulty. Every quorum includes one of those
+    /// peers, so starting the next round before they do is useless.
     fn adjust_qbft_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.voting_agreement(duty) else { return };
         let round_timeout_ns = agreement.round_timeout.length_ns(self.network_round_timeout_ns(duty));
@@ -125,11 +134,11 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 
-    /// Returns when this node will give up on the current round and ask its peers to skip it. `since` is when the round or its proposal
-    /// last changed.
+    /// Returns when this node will give up on the current consensus round and ask its peers to skip it. `since` is when the round began, or
+    /// when its leader's proposal last changed.
     ///
-    /// The timeout does not start until the local beacon node has returned the duty's data, because the leader's beacon node is probably no
-    /// faster.
+    /// Returns `None` until the local beacon node has responded to the request for the duty's data. Until then, the round's leader is
+    /// probably still waiting for its own beacon node too.
     fn round_timeout_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         let begins = self.round_timeout_begins(duty, agreement, since)?;
         let timeout_ns = agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement));
@@ -148,8 +157,10 @@ impl Engine {
         Some(since.max(self.window.due(duty)).max(agreement.own.responded_at?))
     }
 
-    /// Returns the round timeout before any doubling. It includes the time to send each peer a value as large as this node's, which
-    /// round-trip times do not capture. Without that, every round with a full block would time out while the block was still in transit.
+    /// Returns the base timeout for skipping a round, before it is increased for repeated timeouts.
+    ///
+    /// It is an estimate from round-trip times, plus the time to upload this node's data for the duty to every peer. Without the upload
+    /// time, every round with a full block would time out while the block was still in transit.
     fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
@@ -163,8 +174,8 @@ impl Engine {
         }
     }
 
-    /// Stores the round timeout with which the next consensus instance of this duty kind starts. The timeout is stored as a number of
-    /// doublings of the base timeout, and depends on how long the round `decided` took.
+    /// Adapts the round timeout for the next duty of this kind to how long the successful consensus round, `decided`, took. The round
+    /// timeout is how long this node waits before it asks its peers to skip a round.
     pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         let since = agreement.round_timeout.waiting_since(decided);
@@ -180,7 +191,8 @@ impl Engine {
         if self.config.takes_builders_in(fork) { BUILD_BUDGET_WITH_BUILDERS_MS } else { BUILD_BUDGET_MS }
     }
 
-    /// Returns the next round whose leader is a different node that is available to propose.
+    /// Returns the next round whose leader differs from the current one and is expected to propose. Leaders that are offline, or have no
+    /// usable data for the duty, are passed over. `None` if no leader qualifies.
     fn next_present_round(&self, duty: Duty, agreement: &Agreement) -> Option<Round> {
         let later =
             std::iter::successors(Some(agreement.round), |round| Round::new(round.number().checked_add(1)?));

@@ -20,7 +20,10 @@ impl Engine {
         }
     }
 
-    /// Whether the node may shut down now, after [`Input::Leave`](crate::Input::Leave). Uses the time of the latest step.
+    /// Whether the graceful shutdown started by [`Input::Leave`](crate::Input::Leave) may finish. True after a short delay that lets the
+    /// last messages go out, or after up to `LONGEST_STAY_MS` while a block proposal is in progress.
+    ///
+    /// Reads no clock: it uses the time passed to the latest call to `step`.
     pub fn may_stop(&self) -> bool {
         let has_stayed = |ms| self.leaves_since.is_some_and(|since| self.now >= since.plus_ms(ms));
         let is_open = |kind| {

@@ -5,7 +5,8 @@ use crate::Reason;
 use crate::permit::PermitStatus;
 
 impl Engine {
-    /// Returns a description of the first cache or derived flag that is inconsistent with the engine's state.
+    /// A consistency check for tests and the simulator. Recomputes what the duty engine caches, such as its next timer, and describes the
+    /// first cached value that is wrong. Returns `None` if all are correct.
     pub fn stale_note(&self) -> Option<&'static str> {
         let mut is_braked = false;
         let mut is_withheld = false;

@@ -14,12 +14,18 @@ use crate::{
     Reason, RequestId, To,
 };
 
-/// How long after the decision this node waits for its own block signature before it sends the payload envelope to its peers. Peers'
-/// validator clients may want the envelope before they sign, so it must be sent even if this node's client never signs.
+/// How long after consensus on a block this node may delay sending the payload envelope to its peers. It sends its partial signature of the
+/// block first, because the envelope would delay that on the uplink.
+///
+/// The wait is limited because peers' validator clients may want the envelope before they sign, even if this node's client never signs.
 const ENVELOPE_DELAY_MS: i64 = 250;
 
 impl Engine {
-    /// Schedules the deadline for sending the payload envelope, if this node built the decided block.
+    /// If this node built the block that the cluster agreed on, sets a deadline (`ENVELOPE_DELAY_MS`) for sending the block's payload
+    /// envelope to the peers.
+    ///
+    /// The envelope normally goes out as soon as this node has signed the block. The deadline covers the case that it does not sign,
+    /// because the peers' validator clients may need the envelope before they do.
     pub(super) fn plan_to_send_payload(&mut self, duty: Duty) {
         if self.own_payload(duty).is_some() {
             self.duties.state(duty).planned =

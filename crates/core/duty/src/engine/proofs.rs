@@ -11,7 +11,8 @@ use crate::kinds;
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Output, PartialSet, Signed, Verify};
 
-/// A complete selection proof taken from a peer's aggregate or contribution, not yet verified.
+/// A selection proof found in a peer's aggregate or sync contribution. It is the validator's full signature, not a partial one, and has not
+/// been verified yet.
 pub(super) struct ShownProof {
     duty: Duty,
     pub(super) assignment: Assignment,
@@ -38,8 +39,10 @@ impl Engine {
         set.partials.iter().filter_map(|(key, partial)| shown((key, &partial.signed))).collect()
     }
 
-    /// Starts a job that verifies selection proofs taken from a peer's aggregates or contributions. The work is bounded: a peer signs only
-    /// once per validator and subcommittee, so it can supply only one proof per `Assignment`.
+    /// Requests verification of the selection proofs found in a peer's aggregates or sync contributions.
+    ///
+    /// A peer cannot flood this node with such work. It can supply only one proof per validator and subcommittee, because it may sign only
+    /// once for each.
     pub(super) fn verify_proofs(&mut self, proofs: Vec<ShownProof>, out: &mut Vec<Output>) {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;

@@ -6,7 +6,8 @@ use crate::partials::Complete;
 use crate::{Assignment, Content, Duty, DutyKind, Output, Signed};
 
 impl Engine {
-    /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
+    /// Publishes the messages in `complete`, whose partial signatures have been combined into validator signatures. Also resumes any work
+    /// that needed these signatures. For example, a combined RANDAO reveal lets this node request a block.
     pub(super) fn publish_signatures(
         &mut self,
         duty: Duty,
@@ -53,8 +54,9 @@ impl Engine {
         }
     }
 
-    /// Publishes the decided block if its group signature was completed before the decision. Until the decision, this node had only the
-    /// signed block root, and no block to publish.
+    /// Publishes the block that consensus has just decided, if this node already has the validator's signature for it. That happens when
+    /// the peers decide sooner, and enough of their partial signatures arrive first. Until now, this node had only the signed block root,
+    /// and no block to publish.
     pub(super) fn publish_decided_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let own = self
             .duties
@@ -73,10 +75,10 @@ impl Engine {
         }
     }
 
-    /// Records the decided block's proposer as the validator that performs this duty.
+    /// Records the proposer of the block that the cluster decided on as the validator that performs this duty.
     ///
-    /// The local beacon node may have named another proposer, because it lags or because of a reorg. That validator is replaced rather than
-    /// reported as a second duty, since a slot has only one block.
+    /// A lagging beacon node or a reorg may have led this node to expect a different proposer. That validator is no longer expected to
+    /// propose, so the slot is reported as one duty, not two.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if !self.is_ours(&key) {
@@ -89,8 +91,9 @@ impl Engine {
         }
     }
 
-    /// Records that the proposer is also expected to sign the payload envelope, if the decided block has one. If the envelope's group
-    /// signature is already complete, publishes the envelope.
+    /// Starts tracking the proposer's duty to sign the execution payload envelope (Gloas), so that it is later reported as done or missed.
+    /// Does nothing unless the cluster has agreed on a block with a self-built payload. If the partial signatures for the envelope are
+    /// already combined, publishes it.
     pub(super) fn expect_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let assignments = self.assignments(duty);
         if assignments.is_empty() {

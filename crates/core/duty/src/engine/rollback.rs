@@ -35,11 +35,11 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
 /// Returns the time until which a newly started node only observes consensus. It does not vote on duties whose consensus starts before
 /// then.
 ///
-/// A single node, or a cluster that tolerates a Byzantine node, needs no wait, so the result is `began`.
+/// The wait guards against a node that is started twice by mistake. Its two copies could vote for different values, like a Byzantine node.
+/// A cluster of two or three cannot tolerate that, so the node waits until its peers would have reported another copy: two slots after it
+/// first connects to a peer.
 ///
-/// In a cluster of two or three, a node that is started twice by mistake can break consensus. For example, with three nodes two quorums
-/// share only one node, and each copy could join a different quorum. So a starting node waits until its peers would have reported another
-/// copy: two slots after its first connection to a peer.
+/// Larger clusters tolerate a Byzantine node. For them, and for a single node, there is no wait and the result is `began`.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -64,13 +64,14 @@ impl Engine {
         self
     }
 
-    /// Returns this node's record of the highest signatures seen from each peer, and the period that the record covers. It should be
-    /// persisted, so that the rollback check can use it after a restart.
+    /// Returns the highest epochs and slot that this node has seen each peer sign, and the period over which it has recorded them. Persist
+    /// the result across restarts: peers query this record to check whether their slashing protection databases are outdated.
     pub fn memory(&self) -> PeerMemory {
         self.rollback.memory(self.now)
     }
 
-    /// Returns the watermarks of the signatures that this node has seen from each peer.
+    /// Returns the highest source epoch, target epoch and block slot (the watermark) that this node has seen each peer sign, for each
+    /// validator.
     pub fn peer_watermarks(&self) -> &PeerWatermarks {
         self.rollback.all_seen()
     }
@@ -178,9 +179,11 @@ impl Engine {
         out.push(Output::WatermarkQuery { to, query: self.rollback.query(to) });
     }
 
-    /// Advances the rollback check, which detects an outdated slashing ledger. Queries the peers, when due, for the highest signatures that
-    /// they have seen from this node. Requests that the ledger refuse anything at or below those signatures. Decides whether signing may
-    /// start or must stop.
+    /// Advances the rollback check, which detects a slashing DB that was replaced by an old copy:
+    ///
+    /// - When due, asks the peers for the highest attestation epochs and block slot that they have seen this node sign.
+    /// - Tells the slashing DB to refuse anything at or below those epochs and that slot.
+    /// - Decides whether signing may start or must stop.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
         if self.rollback.poll_query_timer(self.now, &self.window) {
             self.query_all_watermarks(out);
@@ -233,7 +236,8 @@ impl Engine {
         }
     }
 
-    /// Retries the held-back requests for the ledger's permit to sign, if the rollback check has changed what this node may sign.
+    /// Retries the attestations and blocks that were put on hold because the slashing DB might be outdated. Does nothing unless the
+    /// restrictions on signing have changed since they were last checked.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
         let is_changed = self.rollback.poll_clearance_change();
         if is_changed && self.has_withheld {
@@ -241,8 +245,8 @@ impl Engine {
         }
     }
 
-    /// Performs the rollback check's periodic cleanup. The check tracks each peer's processes to detect a peer that runs twice, and this
-    /// forgets those that have ended. Also persists the highest epochs and slots that each peer has signed.
+    /// Periodic upkeep of what this node records about its peers. Updates which peers are running two processes at once, and forgets the
+    /// processes that have gone silent. Also persists the highest epochs and slots that each peer has signed.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
@@ -255,7 +259,8 @@ impl Engine {
         self.rollback.trust.responded().collect()
     }
 
-    /// Returns what the node is still waiting for before it trusts its ledger, or `None` once it does.
+    /// Returns the progress of the startup check that the slashing DB is not an outdated copy: how many peers have replied, and when
+    /// signing will start. Returns `None` once the check has passed.
     pub fn start_check(&self) -> Option<StartCheck> {
         self.rollback.trust.progress(&self.clocks, &self.window)
     }

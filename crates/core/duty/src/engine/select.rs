@@ -46,8 +46,11 @@ impl Engine {
         out.push(Output::Verify { job, items: verifications });
     }
 
-    /// Checks one item of a selection request, and returns the partial proof to verify. `None` if this partial proof or the complete proof
-    /// is already known.
+    /// Checks one partial selection proof, which the validator client signed with this node's key share and wants to exchange for the
+    /// complete proof.
+    ///
+    /// Returns the partial proof, whose signature has yet to be verified. Returns `None` if this node already has either that partial proof
+    /// or the complete one.
     fn check_selection(&self, item: RequestItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
         let RequestItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;

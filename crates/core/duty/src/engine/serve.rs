@@ -47,7 +47,8 @@ impl Engine {
         }
     }
 
-    /// Refuses the requests for aggregates and contributions that will never exist, so that no client waits for them.
+    /// Refuses the validator client's pending requests for `duty` that can never be fulfilled, so that the client stops waiting. An example
+    /// is a request for an aggregate when none of the cluster's validators in that committee is an aggregator. Other requests stay pending.
     pub(super) fn refuse_impossible_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         for (request, query) in self.duties.release(duty) {
             match steps(duty.kind).why_it_cannot_come(self.view(), duty.slot, &query) {
@@ -93,10 +94,10 @@ impl Engine {
         out.push(Output::Verify { job, items: vec![item] });
     }
 
-    /// Handles a validator client's block request that failed a check with `reason`. Normally rejects the request.
+    /// Handles a validator client's block request that this node cannot serve because of `reason`. Normally rejects the request.
     ///
-    /// But if this node is refetching its proposer duties, the failure may be due to its outdated duties, and the client may already have
-    /// the new ones. The request then waits until the beacon node has returned them.
+    /// The exception is when this node is refetching its proposer duties, and `reason` could mean that it has the wrong proposer for the
+    /// slot. The client may be right, so the request is held until the updated duties arrive.
     fn refuse_or_hold_block(
         &mut self,
         request: RequestId,

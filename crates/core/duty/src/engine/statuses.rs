@@ -1,4 +1,5 @@
-//! Exchanges statuses with the peers, and routes the other messages of the fast protocol.
+//! Exchanges heartbeats (`PeerStatus`) with the peers. Also routes the other messages of the fast protocol, Phalanx's extension of Charon's
+//! consensus protocol.
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
@@ -12,7 +13,7 @@ use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, P
 /// What this node last reported to its peers and its operator, kept to detect changes.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
-    /// When the next status is due. `None` while no peer is connected.
+    /// When to send the peers the next heartbeat (`PeerStatus`). `None` while no peer is connected.
     pub(super) next_at: Option<Time>,
     failed: Vec<Duty>,
     protocol: Option<ClusterProtocol>,
@@ -23,7 +24,8 @@ impl Engine {
         self.config.rules.protocol == Protocol::Fast
     }
 
-    /// Whether this node may use the fast protocol's rules, which peers that only speak Charon's protocol do not support.
+    /// Whether this node may use the consensus shortcuts of Phalanx's own peer protocol (the fast protocol), such as skipping a round
+    /// early. This requires that a quorum speaks that protocol, and that no connected peer lacks support for it.
     pub(super) fn is_fast(&self) -> bool {
         self.speaks_fast() && self.presence.allows_fast(self.now)
     }
@@ -61,8 +63,9 @@ impl Engine {
         }
     }
 
-    /// Rechecks each running consensus instance after a change in peer availability. Under the fast protocol, this node may now vote for
-    /// its own value in round 1 without a leader, switch round timers, or ask to skip a round whose leader is unavailable.
+    /// Rechecks each running consensus instance after a change in peer availability. This node may now use one of Phalanx's extensions to
+    /// QBFT: vote for its own value in round 1 without waiting for a leader, switch between the normal and the high-latency round timer, or
+    /// ask to skip a round whose leader is unavailable.
     pub(super) fn handle_presence_change(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             self.apply_fast_rules(duty, out);
@@ -80,8 +83,10 @@ impl Engine {
         }
     }
 
-    /// Broadcasts this node's status once a second. Also emits `EngineEvent::Protocol` if there is a change in which peers support only
-    /// Charon's consensus protocol, or in which nodes cannot sign blinded blocks.
+    /// Broadcasts this node's status once a second. Also emits `EngineEvent::Protocol` if either of these lists has changed:
+    ///
+    /// - The peers that support only Charon's consensus protocol.
+    /// - The nodes that run with `--full-blocks`, because their validator clients do not sign blinded blocks.
     pub(super) fn broadcast_status_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         if !take_if_due(&mut self.announced.next_at, now) {

@@ -63,7 +63,8 @@ impl Engine {
         self.verify_submission(request, items, out);
     }
 
-    /// The selection proof inside a submitted item, to be verified. `None` if it equals the complete proof that this node has.
+    /// Prepares the selection proof in a validator client's aggregate or sync contribution for verification. Returns `None` if no
+    /// verification is needed, because it equals the proof that this node has already combined from the cluster's partial signatures.
     fn proof_to_verify(
         &self,
         duty: Duty,
@@ -84,7 +85,8 @@ impl Engine {
         }))
     }
 
-    /// Runs all checks on a submitted item except signature verification.
+    /// Checks one signed message from the validator client: it must be on time, be one that this node may sign, and not conflict with an
+    /// earlier signature. The signature itself is verified later.
     fn check_submitted_item(
         &self,
         item: Submitted,
@@ -114,7 +116,8 @@ impl Engine {
         }
     }
 
-    /// Compares a submitted signature with this node's stored partial signature for the assignment, if any.
+    /// Compares a signature from the validator client with the partial signature that this node has already stored for the same duty and
+    /// validator, if any. `assignment` identifies the validator, and its subcommittee for a sync contribution.
     pub(super) fn signature_status(
         &self,
         duty: Duty,
@@ -191,7 +194,8 @@ impl SubmittedItem {
         std::iter::once(verification(*key, *signing_root, partial)).chain(inside).collect()
     }
 
-    /// The result for this item. An item that still awaits verification fails with `unverified`.
+    /// Returns the result to report to the validator client for this submitted message. If its signature has not been verified yet, returns
+    /// `Err(unverified)`.
     fn result(&self, unverified: Reason) -> Result<(), Reason> {
         match self {
             SubmittedItem::Refused(reason) => Err(*reason),
@@ -201,19 +205,23 @@ impl SubmittedItem {
     }
 }
 
-/// A selection proof inside a submitted aggregate or contribution that does not match a complete proof known to this node.
+/// A selection proof in an aggregate or sync contribution from the validator client, which this node does not recognise.
 ///
-/// Validator clients without distributed validator support embed their own key share's partial proof instead.
+/// The proof should be the one that the cluster combined from its nodes' partial signatures. But a validator client without distributed
+/// validator support embeds a proof signed only with its own key share.
 pub(super) struct EmbeddedProof {
-    /// The duty in which the cluster signs this selection proof, as opposed to the later aggregation duty that uses it.
+    /// The duty that produces this selection proof: `PrepareAggregator` or `PrepareSyncContribution`. It is not the aggregation duty that
+    /// uses the proof.
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
-    /// Whether the embedded proof could be the complete (combined) selection proof, and so must also be verified against the validator's
-    /// key. True only if this node does not know the complete proof yet.
+    /// Whether this might be the validator's complete selection proof, and so must also be verified against the validator's public key.
+    ///
+    /// False if this node already knows the complete proof. An `EmbeddedProof` is only created for a proof that does not match the known
+    /// one.
     may_be_complete: bool,
-    /// The embedded selection proof, treated as a partial signature from this node's key share. A validator client without distributed
-    /// validator support embeds such a partial signature.
+    /// The selection proof from the submitted aggregate or contribution, labelled as signed by this node's key share, but not yet verified.
+    /// A validator client without distributed validator support submits such a partial proof instead of the combined one.
     partial: Partial,
 }
 
@@ -232,8 +240,11 @@ impl EmbeddedProof {
         of_validator.into_iter().chain([of_share])
     }
 
-    /// Determines which key signed this proof: the validator's key (complete), this node's key share (partial), or neither (wrong).
-    /// `is_next_good` must yield one result for each check that `verifications` returned, in the same order.
+    /// Determines which key signed this selection proof: the validator's key (`Complete`), this node's key share (`Partial`), or neither
+    /// (`Wrong`).
+    ///
+    /// This verifies no signatures itself. The caller first runs the checks that `Self::verifications` lists. `is_next_good` then acts as
+    /// an iterator over their results, in the same order, with true for a valid signature.
     fn validate(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
         // Consume this result also for a complete proof. Otherwise the next item would take it for that of its own signature.
@@ -248,7 +259,8 @@ impl EmbeddedProof {
     }
 }
 
-/// Responds to a submission whose verification job was abandoned.
+/// Responds to a validator client's submission whose background signature verification has timed out. Each message that was still
+/// unverified fails with `Reason::Expired`.
 pub(super) fn abandon(request: RequestId, items: &[SubmittedItem], out: &mut Vec<Output>) {
     item_results(request, items, Reason::Expired, out);
 }

@@ -11,14 +11,17 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// How long before sync committee messages are due this node starts to coordinate their head with its peers, as a fraction of a slot (1/n).
+/// How early the nodes start to agree on the head block for their sync committee messages, as a fraction of a slot (1/n) before the
+/// messages are due. That is 0.5 s on mainnet.
 ///
-/// A validator client's request for the head within this margin is treated as if the messages were already due. A client asks sooner than
-/// that only if the slot's block has arrived.
+/// A validator client asks for the head either when the slot's block arrives, or when the messages are due. A request within this margin is
+/// taken to be of the second kind.
 const EARLY_PART: i64 = 24;
 
-/// How long after sync committee messages are due this node may keep waiting for a better head to sign, as a fraction of a slot (1/n).
-/// Aggregators keep collecting the messages for a quarter or a third of a slot after the due time.
+/// Limits how long this node waits for its peers when choosing the head block for sync committee messages. The wait ends at most `slot
+/// duration / WAITING_PART` after the messages are due.
+///
+/// That is still in time for aggregators, which collect the messages until a quarter or a third of a slot after they are due.
 const WAITING_PART: i64 = 6;
 
 impl Engine {
@@ -144,9 +147,11 @@ impl Engine {
         }
     }
 
-    /// Returns a head event for the slot's block, if the peers have that block and the local beacon nodes do not. The event can then be
-    /// sent to the validator client. More than f peers must report the block, and so many that the other nodes cannot reach the signing
-    /// threshold on an older head.
+    /// Returns a head event for the slot's block, if peers have that block and the local beacon nodes do not. The event tells the validator
+    /// client about the block in time for its sync committee messages.
+    ///
+    /// More peers must report the block than the cluster tolerates as faulty. They must also be so many that the rest of the cluster could
+    /// not reach the signing threshold on an older head.
     ///
     /// Returns `None` if the client has already requested or signed a head for this slot's sync committee messages.
     fn peers_head(&self, duty: Duty) -> Option<Head> {

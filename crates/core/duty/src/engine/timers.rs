@@ -12,7 +12,8 @@ use crate::{Duty, Output};
 pub(super) enum EngineTimer {
     /// Fires when a slot or a duty starts.
     Schedule,
-    /// Fires when the rollback check should query the peers, or should reassess whether signing may start without further replies.
+    /// Fires when the check for an outdated slashing DB should query the peers, or should reassess whether signing may start without
+    /// further replies.
     RollbackCheck,
     /// Fires when this node's status should be sent to its peers.
     Status,

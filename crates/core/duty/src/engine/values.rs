@@ -1,4 +1,5 @@
-//! Fetches the values that votes refer to only by hash, and serves peers' requests for such values.
+//! Fetches missing consensus values from peers, and serves peers' requests for them. A value is the data that the cluster agrees on for a
+//! duty, such as a block. It can be missing because consensus votes refer to it only by hash.
 
 use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
 
@@ -44,7 +45,8 @@ impl Engine {
         Time(self.now.0.saturating_add(self.presence.round_trip_ns(self.now))).plus_ms(HANDLING_MS)
     }
 
-    /// Requests each missing value from the next peer, if the previous request has timed out.
+    /// Requests the consensus values that this node knows only by hash. One peer is queried at a time for each value, and another is tried
+    /// when that request times out.
     pub(super) fn request_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let Agreement { requests, values, .. } = self.agreement(duty);
@@ -81,8 +83,8 @@ impl Engine {
     /// Reports the peers that voted for a value other than `decided`, were asked for that value, and did not send it in time. Peers that
     /// were never asked are not reported.
     ///
-    /// Such peers are normally reported only once every peer has been asked in turn. A decision cancels the requests, and often comes
-    /// before that point when rounds are skipped. So this is called on a decision.
+    /// Call this when consensus decides. A missing value is otherwise reported only after requests to all peers have failed, and the
+    /// decision often cancels the requests before then.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {
@@ -122,7 +124,8 @@ impl Engine {
         }
     }
 
-    /// Accepts a value that this node requested from a peer. Any other value is silently dropped, since it may be a late response.
+    /// Handles a peer's response with a consensus value, such as a block, that this node knew only by hash. A value that is not being
+    /// requested is silently dropped, since it may be a late response.
     pub(super) fn handle_peer_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         if !agreement.requests.is_wanted(&value.hash) {
@@ -139,8 +142,11 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Resends this node's consensus messages to Charon-only peers, once the values that they refer to have arrived. Charon's protocol
-    /// attaches the values to each message, so the messages could not be sent to those peers earlier.
+    /// Resends this node's consensus messages for the duty to the peers that may speak only Charon's protocol. Called when a value, such as
+    /// a block, arrives that this node knew only by its hash.
+    ///
+    /// Charon's protocol attaches the full value to every vote, so those peers could not be sent this node's votes for it earlier. Does
+    /// nothing if no vote was held back.
     pub(super) fn resend_votes_with_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.agreement(duty).owes_old_peers) {
             for peer in self.presence.possibly_old().collect::<Vec<_>>() {

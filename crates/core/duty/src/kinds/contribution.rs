@@ -165,8 +165,10 @@ fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
         .collect()
 }
 
-/// Whether this node may propose several sync contributions for one validator. A quorum must be known to support that, and no peer may be
-/// known not to (docs/protocol/wire.md 4.7).
+/// Whether this node may propose several sync contributions for one validator, one for each subcommittee in which it aggregates.
+///
+/// Not every peer can decode such a proposal. So a quorum must be known to support it, and no peer may have reported that it does not
+/// (docs/protocol/wire.md 4.7).
 fn all_read_plurals(view: View<'_>) -> bool {
     let readers = 1 + view.plural_readers.values().filter(|reads| **reads).count();
     readers >= qbft::quorum(view.config.peers) && view.plural_readers.values().all(|reads| *reads)

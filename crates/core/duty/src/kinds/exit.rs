@@ -11,8 +11,8 @@ use crate::config::share_of;
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
-/// The maximum number of pending exits per validator and key share. There can be several, because operators retry if they chose different
-/// epochs.
+/// The maximum number of pending exits per validator and key share. Partial signatures combine only if they are for the same exit epoch, so
+/// an operator who chose a different epoch than the others has to sign another exit.
 const MAX_EXITS: usize = 10;
 
 pub(super) struct Exit;
@@ -24,11 +24,11 @@ impl Steps for Exit {
         !is_other && view.spec().first_slot(exit.epoch) == slot
     }
 
-    /// Returns the validators for which `share` has reached its quota of `MAX_EXITS` stored partial exit signatures. The quota is needed
-    /// because exits never expire.
+    /// Returns the validators for which the node with key share `share` has used up its quota of `MAX_EXITS` stored partial exit
+    /// signatures. The quota is per validator, and is needed because exits never expire.
     ///
-    /// `slot` identifies the exit being signed: it is the first slot of the exit's epoch. Signatures of that same exit do not count, so
-    /// resending one never exceeds the quota.
+    /// `slot` identifies the exit that is being added: it is the first slot of the exit's epoch. An earlier signature of that same exit
+    /// does not count, so resending one never exceeds the quota.
     fn used_up(&self, view: View<'_>, slot: Slot, share: ShareIndex) -> BTreeSet<GroupKey> {
         let others = view.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Exit && duty.slot != slot);
         let mut counts: BTreeMap<GroupKey, usize> = BTreeMap::new();

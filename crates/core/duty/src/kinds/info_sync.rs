@@ -10,8 +10,8 @@ use crate::{Content, Duty, DutyKind, Reason};
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
-    /// Checks that the proposed priorities follow from the reports included with them. Each node may have reports from different peers, so
-    /// the leader's result need not equal this node's.
+    /// Checks the leader's ranking of supported versions, protocols and block types, by recomputing it from the nodes' signed lists that
+    /// come with it. It need not match this node's own ranking, which may be based on lists from different peers.
     fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {

@@ -1,5 +1,5 @@
-//! Signing the payload that the proposer built itself (Gloas). It was decided with the block, so there is nothing more to
-//! agree on.
+//! The duty of signing an execution payload that the proposer built itself (Gloas). This duty needs no consensus of its own, because the
+//! cluster already agreed on the payload when it agreed on the block.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ impl Steps for Payload {
         *signed == slot && is_decided
     }
 
-    /// Publishes the signed payload. A node that does not have the payload leaves publication to its peers.
+    /// Returns the signed payload envelope for the caller to publish. Returns nothing if this node does not have the payload, which leaves
+    /// publication to its peers.
     fn publications(
         &self,
         view: View<'_>,
@@ -74,7 +75,10 @@ fn permitted_block<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a 
     Ok((key, proposal))
 }
 
-/// Returns the payload of the decided block with root `block`, if this node may sign the block and its proposer built the payload itself.
+/// Returns the self-built execution payload (Gloas) of the block that the cluster agreed on for `slot`.
+///
+/// Fails if that block's root is not `block`, or if the slashing DB has not allowed it to be signed. Also fails if the payload is an
+/// external builder's, or has not reached this node yet.
 pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result<OwnPayload, Reason> {
     let (_, proposal) = permitted_block(view, slot)?;
     if proposal.block_root() != block || proposal.own_payload_root().is_none() {

@@ -109,13 +109,13 @@ impl Steps for Proposer {
         }
     }
 
-    /// Selects which copy of the block to publish with the combined signature.
+    /// Returns the block to publish, with the combined signature attached.
     ///
-    /// The decided block is preferred. A peer's copy may have wrong blobs or proofs, because the signature does not cover them. So a peer's
-    /// copy is used only if this node has no decided block with the signed root.
+    /// This node uses the block from consensus, or the one that it built itself. Only if it has neither does it use the copy that came with
+    /// a peer's partial signature. That copy may have wrong blobs or proofs, because the signature does not cover them.
     ///
-    /// If another node blinded the decided block, that node has the payload and publishes. This node then publishes only after fetching the
-    /// full block from a peer.
+    /// If the consensus leader blinded the block itself, only the leader has the payload. Other nodes then get nothing to publish until
+    /// they have fetched the full block from a peer.
     fn publications(
         &self,
         view: View<'_>,
@@ -148,10 +148,11 @@ impl Steps for Randao {
     }
 }
 
-/// Returns the local beacon node's status for a block's parent.
+/// Returns whether the beacon node knows and has verified `parent`, the parent of a proposed block. `None` until the beacon node has
+/// responded.
 ///
-/// If the parent is the latest announced head, the status comes from the head event, unless that head is old. Head events may then have
-/// stopped while the chain moved on, so the status must be queried as for any other block.
+/// If `parent` is the verified block from the latest head event, no query is needed. That shortcut is not used if the event is for a block
+/// more than `MOST_LATER_BLOCKS` slots before `slot`, because the event stream may have stalled and missed newer blocks.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
     if is_head_old(view, slot) {
         return agreement.own.blocks.get(parent).copied().flatten();

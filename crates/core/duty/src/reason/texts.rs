@@ -1,4 +1,5 @@
-//! The code and the operator-facing text of each `Reason`.
+//! For each `Reason` why a duty or request can fail, defines a machine-readable code, such as `too_many_requests`, and the explanation
+//! shown to the operator.
 
 use super::Reason;
 use crate::DutyKind;
@@ -12,7 +13,8 @@ pub(super) struct Entry {
     pub(super) text: &'static str,
 }
 
-/// Builds an `Entry`. This is a macro because `concat!` only accepts literals.
+/// Builds the `Entry` that describes a `Reason`, from its machine-readable code, its cause and optional advice for the operator. This is a
+/// macro because `concat!` only accepts literals.
 macro_rules! entry {
     ($code:literal, $cause:literal) => {
         Entry { code: $code, cause: $cause, step: None, text: $cause }

@@ -20,7 +20,8 @@ const MAX_PROCESSES: usize = 4;
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
     processes_by_peer: BTreeMap<PeerIndex, Vec<Process>>,
-    /// A process counts as ended after this many nanoseconds of silence.
+    /// A peer's process counts as stopped once no query has arrived from it for this many nanoseconds. A running process queries this node
+    /// twice a slot.
     timeout_ns: i64,
 }
 
@@ -29,8 +30,10 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The earliest and the latest time at which this peer process is proven to have been running. The process proves a time by echoing, in
-    /// its next query, the timestamp of our reply.
+    /// The earliest and the latest time at which this process of a peer is proven to have been running.
+    ///
+    /// Each of this node's replies carries a timestamp, which the process echoes in its next query. An echo proves that the process was
+    /// running at that time. This holds the lowest and the highest timestamp echoed, or `None` before the first echo.
     running_span: Option<(Time, Time)>,
 }
 
@@ -39,8 +42,10 @@ impl DuplicateDetector {
         DuplicateDetector { processes_by_peer: BTreeMap::new(), timeout_ns }
     }
 
-    /// Handles a peer's periodic rollback check query. Records which of the peer's processes sent it, and when that process is known to
-    /// have been running.
+    /// Records a peer's periodic query, to detect an operator who runs the same node twice.
+    ///
+    /// The query carries the ID of the sending process, and echoes the timestamp of this node's last reply. The echo proves that the
+    /// process was running at that time. Two processes of one peer are duplicates if their proven running times overlap.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         let processes = self.processes_by_peer.entry(peer).or_default();
         // A query echoes the timestamp of this node's last reply. The echo proves that the querying process was running at that time. A
@@ -66,7 +71,8 @@ impl DuplicateDetector {
         });
     }
 
-    /// Looks for other processes of the peer that run at the same time as process `id`. Returns the oldest one.
+    /// Checks whether a second process is running with the identity of `peer` at the same time as process `id`, and returns its ID. If
+    /// there are several, returns the oldest.
     pub(crate) fn other_process_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
         let processes = self.processes_by_peer.get(&peer)?;
         let this = processes.iter().find(|known| known.id == *id)?;
@@ -92,7 +98,7 @@ impl DuplicateDetector {
         found
     }
 
-    /// Forgets processes that have ended.
+    /// Forgets each peer process that has sent no query for `timeout_ns`, and so counts as stopped.
     pub(crate) fn sweep(&mut self, now: Time) {
         let timeout_ns = self.timeout_ns;
         for processes in self.processes_by_peer.values_mut() {

@@ -6,11 +6,14 @@ use std::collections::BTreeMap;
 
 use qbft::{PeerIndex, Time};
 
-/// Tracks each peer's *link*: its current period of uninterrupted contact. A connection may be dead long before either side detects it. So
-/// a link counts as alive only while the peer's periodic rollback check queries keep arriving.
+/// Tracks each peer's *link*: its current period of uninterrupted contact with this node.
+///
+/// A connection may be dead long before either side detects it. So the `WatermarkQuery` that each peer sends twice a slot serves as a
+/// heartbeat, and a link ends when these stop arriving.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// Contact with a peer counts as interrupted if more than this time passes between two of the peer's rollback check queries.
+    /// Contact with a peer counts as interrupted if its heartbeats are more than this many nanoseconds apart. The heartbeat is the
+    /// `WatermarkQuery` that each peer sends twice a slot.
     max_gap_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
@@ -30,25 +33,26 @@ impl Links {
         Links { max_gap_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
-    /// Records that a query has arrived from the peer. A *link* is a period in which the peer's messages arrive without a gap. If the peer
-    /// was silent for too long, a new link starts. Otherwise the current link continues.
+    /// Records that the peer's periodic rollback check query has arrived. This extends the current period of unbroken contact (the *link*),
+    /// or starts a new one if the peer was silent for too long. Only during such a period is this node sure to see every signature that the
+    /// peer sends.
     pub(crate) fn record_query(&mut self, peer: PeerIndex, now: Time) {
         let since = self.since(peer, now).unwrap_or(now);
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// Restores the saved start time of each peer's *link*: the period in which its messages have arrived without a gap. The links continue
-    /// as if this node had never restarted.
+    /// After a restart, restores the time since which each peer has been in uninterrupted contact. This node then continues to assume that
+    /// it has seen all of that peer's signatures since that time.
     ///
-    /// Call this only if the node was down for at most a slot, so that the peers resend everything that it missed.
+    /// Call this only if the node was down for at most a slot. On reconnecting, peers resend only the last slot's signatures.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_query: now });
         }
     }
 
-    /// Returns when the peer's current link began. A *link* is a period in which the peer's regular queries reach this node without a gap.
-    /// Returns `None` if the peer has been silent for too long.
+    /// Returns the time since which this node has been in uninterrupted contact with the peer. `None` if the peer's heartbeat, the
+    /// `WatermarkQuery` that it sends twice a slot, has not arrived within `max_gap_ns`.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_query.0);

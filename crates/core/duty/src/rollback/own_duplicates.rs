@@ -9,13 +9,14 @@ use super::InstanceId;
 /// The number of slots after which a peer's report that this node is running twice expires.
 pub(super) const REPORT_TIMEOUT_SLOTS: i64 = 2;
 
-/// Whether this node runs twice, according to its peers' reports.
+/// Whether two processes are running with this node's identity at the same time, according to its peers' reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DuplicateStatus {
     /// No peer reports that this node runs twice.
     #[default]
     Single,
-    /// Between 1 and f peers report a second process. All of these peers may be lying.
+    /// Some peers report a second process with this node's identity. But they are no more than the number of faulty nodes that the cluster
+    /// tolerates, so all of them may be lying.
     Unconfirmed,
     /// Two processes are running as this node. This process is the older one, and continues to sign.
     Older,

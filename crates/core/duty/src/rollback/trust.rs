@@ -1,25 +1,30 @@
-//! Decides whether this node's slashing ledger may be trusted, and what may be signed until then.
+//! Decides whether this node's slashing DB (the ledger) can be trusted to be up to date, and what may be signed until then.
 //!
-//! The ledger is written before a partial signature leaves the node. So if a peer has seen a signature that is missing from the ledger, the
-//! ledger is an old copy. On startup, a node therefore queries each peer for the highest epochs and slot that the peer has seen it sign.
-//! The response is the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign
-//! at or below a floor.
+//! # Asking the peers
 //!
-//! A claim may be false. So a single peer can raise the floors only up to a limit: the highest slot and target epoch that an earlier
-//! process of this node could have signed. A false claim then costs at most the duties of the epoch in which the node started. A higher
-//! floor requires claims from f + 1 peers. At least one of those peers is honest.
+//! Every signature is recorded in the slashing DB before it is sent. So if a peer has seen one that the DB lacks, the DB is an old copy. On
+//! startup, the node asks each peer for the highest epochs and slot that the peer has seen it sign. The response is the peer's *claim*.
+//! Before it signs, the node raises the DB's lower bounds for signing (*floors*) to these claims.
 //!
-//! Raising the floor for the source epoch always requires f + 1 peers. The ledger refuses attestations with a lower source, so a false
-//! floor would block attestations until the chain justifies that epoch.
+//! # False claims
 //!
-//! A signature is *lost* if it is missing from both the ledger and the claims. That happens if the ledger is an old copy and the peers that
-//! replied were offline when the signature was sent. A signature cannot be lost if it was made after either of these times:
+//! A single peer can raise the floors only to the highest slot and target epoch that this node could have signed before it started. So a
+//! false claim costs at most the duties of the epoch in which the node started. Going higher takes claims from f + 1 peers, where f is the
+//! number of faulty nodes tolerated.
 //!
-//! - The start of this process. The ledger has all later signatures.
-//! - The time since which an honest peer has received all of this node's messages. That peer's claim covers all later signatures.
+//! Raising the floor for the source epoch always takes f + 1 peers, because a false one would block attestations until the chain justifies
+//! that epoch.
 //!
-//! So any lost signature is older than both times. [`PreviousSignatures`] converts the earlier time to an epoch and a slot. The node signs
-//! only for later epochs and slots.
+//! # Signatures that no peer reports
+//!
+//! The peers that reply may have been offline when a signature was sent. If the DB lacks it too, the signature is *lost*. Recent signatures
+//! cannot be lost:
+//!
+//! - The DB has every signature since this process started.
+//! - An honest peer's claim covers every signature since it began to receive all of this node's messages.
+//!
+//! The earlier of these two times is the cut-off. The node assumes that it has already signed everything that it could have signed by then,
+//! and signs only for later epochs and slots. [`PreviousSignatures`] computes that limit.
 
 mod claims;
 mod clearance;
@@ -57,12 +62,13 @@ pub(crate) struct ClusterSize {
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
-    /// When the rollback check began: at the start of this process, or when the node last withdrew its trust in the slashing ledger.
+    /// When the check for an outdated slashing DB began. That is normally when this process started. The check starts again if an older
+    /// process turns out to have been running with this node's key shares, because the DB lacks that process's signatures.
     began: Time,
-    /// Why the slashing ledger has passed the rollback check, or `None` while it has not passed.
+    /// Why the slashing DB is accepted as up to date, or `None` while it could still be an outdated copy.
     trust_reason: Option<TrustReason>,
-    /// Each peer's *claim*: the highest epochs and slot that the peer has seen this node sign. Claims raise the ledger's lower bounds for
-    /// signing. Only a peer's first claim counts, so a Byzantine peer cannot keep raising those bounds.
+    /// Each peer's *claim*: the highest epochs and slot that the peer has seen this node sign. The slashing DB is then told to refuse
+    /// anything at or below them. Only a peer's first claim counts, so a Byzantine peer cannot keep raising that limit.
     claims: BTreeMap<PeerIndex, Watermarks>,
     /// The time since which each peer has been running and recording the signatures that it receives from this node. A peer is left out if
     /// its clock disagrees with the local clock.
@@ -70,26 +76,31 @@ pub(crate) struct Trust {
     /// For each peer, when its uninterrupted contact with this node began. The peer has missed none of this node's messages since then.
     /// Peers on an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The peers' reports in `claims` cover everything that this node has signed since this time. Those reports are stored here, so this
-    /// remains true even if a peer restarts or later reports something else.
+    /// The time since which the peers' reports cover everything that this node has signed. `None` until enough peers have reported what
+    /// they saw it sign.
+    ///
+    /// The reports are stored locally, so this stays valid even if a peer later restarts and forgets what it saw.
     peers_vouched_since: Option<Time>,
-    /// The time by which all earlier processes of this node had ended. A single peer's claim is capped at the highest epoch and slot that
-    /// could have been signed by then.
+    /// The time by which all earlier processes of this node had ended.
     ///
-    /// `None` until the peers confirm the local clock, because a slow clock would make the cap too low.
+    /// It limits the harm from a lying peer, which could block future duties by reporting that this node has already signed for them. A
+    /// single peer's report is believed only up to the epoch and slot that could have been signed by this time.
+    ///
+    /// `None` until the peers confirm the local clock, because a slow clock would make that limit too low.
     earlier_processes_ended_by: Option<Time>,
-    /// The peers that do not support the protocol of the rollback check.
+    /// The peers that do not support `WatermarkQuery`, and so cannot report what they have seen this node sign.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer claims to have seen an attestation from this node with a higher source epoch than the ledger has, and fewer than f +
-    /// 1 peers confirm it.
+    /// Whether there is an unconfirmed report that the slashing DB is missing an attestation. A peer says that this node signed a higher
+    /// source epoch than the DB has, but too few peers agree to rule out a lie.
     ///
-    /// The ledger does not store that epoch, because the peer may be lying. But if the peer is right, the ledger lacks an attestation. So
-    /// while this flag is set, the peers' replies are not enough to trust the ledger. The node instead waits until two epochs after its
-    /// previous process ended.
+    /// The node can neither adopt the report nor ignore it. So it restricts signing until two epochs after its last run ended. By then, any
+    /// missing attestation is too old to conflict with a new one.
     is_disputed: bool,
-    /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
+    /// The node may have signed up to this epoch and slot without the slashing DB having a record of it, because the DB may be an outdated
+    /// copy. So it signs only for later ones. `None` while this limit is unknown.
     lost_bound: Option<PreviousSignatures>,
-    /// The signing floor that applies to every validator, regardless of the peers' claims. The ledger refuses to sign at or below it.
+    /// The attestation epochs and block slot at or below which no validator may sign, because the slashing DB may lack signatures up to
+    /// there. An individual validator's lower bound can be higher, if peers have seen later signatures from this node for it.
     common_floor: Watermark,
     floor_write: FloorWrite,
 }
@@ -97,14 +108,15 @@ pub(crate) struct Trust {
 /// Evidence of a rollback: peers have reported signatures by this node that were missing from its ledger.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The validators for which peers have seen signatures that were missing from the ledger.
+    /// The validators for which peers have seen signatures from this node that were missing from its slashing DB.
     pub(crate) behind: Vec<Behind>,
-    /// The peers whose reports showed that some of this node's signatures were missing from the ledger.
+    /// The peers that claim to have seen signatures from this node that were missing from its slashing DB.
     pub(crate) claimants: Vec<PeerIndex>,
 }
 
 impl Trust {
-    /// Starts the rollback check at the time `began`. If `reason` is `Some`, the ledger is trusted from the start.
+    /// Starts the check for an outdated slashing DB at the time `began`. If there is already a `reason` to accept the DB as up to date,
+    /// such as `--trust-ledger`, the check passes at once.
     pub(crate) fn new(size: ClusterSize, began: Time, reason: Option<TrustReason>) -> Trust {
         Trust {
             size,
@@ -127,7 +139,8 @@ impl Trust {
         self.trust_reason.is_some()
     }
 
-    /// Returns which attestations and blocks may be signed now.
+    /// Returns how far the rollback check currently lets this node sign attestations and blocks: not at all, without restriction, or only
+    /// above the epoch and slot up to which the slashing DB may have lost records.
     pub(crate) fn clearance(&self) -> Clearance {
         // The peers report what they have seen this node sign, and their reports raise the ledger's floors. Sign nothing until the ledger
         // has stored the raised floors.
@@ -149,20 +162,21 @@ impl Trust {
         self.claims.keys().copied()
     }
 
-    /// Whether the peer has yet to report which signatures it has seen from this node.
+    /// Whether the peer has yet to report the highest epochs and slot that it has seen this node sign. This node checks its slashing DB
+    /// against that report.
     pub(crate) fn awaits_claim_of(&self, peer: PeerIndex) -> bool {
         !self.claims.contains_key(&peer)
     }
 
-    /// Whether the peer is known not to support the rollback check protocol.
+    /// Whether the peer is known not to support `WatermarkQuery`, which asks what it has seen this node sign.
     pub(crate) fn lacks_support(&self, peer: PeerIndex) -> bool {
         self.unsupported.contains(&peer)
     }
 
     /// Stores the time since which the peer has been recording this node's signatures, by the peer's clock.
     ///
-    /// Pass `None` if that clock disagrees with the local clock, which makes the time meaningless. The peer's reply then does not count as
-    /// evidence that the slashing ledger is complete.
+    /// Pass `None` if that clock disagrees with the local clock, which makes the time meaningless. What the peer has seen this node sign
+    /// then does not count as evidence that the local slashing DB is up to date.
     pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -174,10 +188,11 @@ impl Trust {
         }
     }
 
-    /// Stores the time since which the peer has received all of this node's messages without a gap, by the peer's clock.
+    /// Stores when the peer's current uninterrupted contact with this node began, by the peer's clock. The peer has missed none of this
+    /// node's messages since then.
     ///
-    /// Pass `None` for a peer on an older release, whose replies lack this timestamp. Such a peer is assumed to have missed nothing since
-    /// it began recording signatures.
+    /// Pass `None` for a peer on an older release, whose replies lack this timestamp. Its contact is assumed never to have been
+    /// interrupted.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -189,7 +204,8 @@ impl Trust {
         }
     }
 
-    /// Returns the time since which the peer claims to have seen every signature of this node.
+    /// Returns how far back the peer's record of this node's signatures is complete, according to the peer. Returns `None` if the peer has
+    /// not said, or if its clock disagrees with the local clock.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // To see our signatures, the peer must both be recording and be connected to us. So use the later of the two start times.
         let recording_since = *self.recording_since.get(peer)?;
@@ -200,22 +216,24 @@ impl Trust {
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node may have been signing until now.
+    /// Notes that a second process may have been signing with this node's key shares until now.
     ///
-    /// A peer may lie about what it saw this node sign. So a single peer's report is capped at the highest epoch and slot that this node's
-    /// other processes could have signed. This method clears the cap. The next call to `take_floors` recomputes it from the current time,
-    /// so that it covers the other process's signatures too.
+    /// A peer may lie about what it saw this node sign, so a single peer is believed only about signatures that could have been made before
+    /// a cut-off time. This resets the cut-off, so that reports of the second process's signatures are believed too. The next call to
+    /// `take_floors` sets it to the current time.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's *claim*: the highest epochs and slot that `peer` has seen this node sign. Only the peer's first claim counts.
+    /// Stores `claimed`, a peer's report of the highest epochs and slot that it has seen this node sign for each validator. Only the first
+    /// report from each peer counts.
     ///
-    /// If the claim goes beyond what this process has sent, the ledger may lack those signatures. A ledger write is then scheduled that
-    /// forbids signing at or below them.
+    /// If the report goes beyond what this process has sent, the slashing DB may lack those signatures. A write is then scheduled that
+    /// makes the DB refuse to sign at or below them.
     ///
-    /// This node cannot have signed beyond `limit`, so the claim is capped there. Returns whether the claim had to be capped.
+    /// `limit` is the latest epoch and slot that this node can possibly have signed. Higher values in the report are lowered to it. Returns
+    /// true if any was lowered.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -252,30 +270,29 @@ impl Trust {
         exceeds_limit
     }
 
-    /// Notes that the peer does not support the rollback check. Does nothing if the peer has already reported what it saw this node sign.
+    /// Notes that the peer does not support `WatermarkQuery`, so there is no point in waiting for its reply. Does nothing if the peer has
+    /// already reported what it saw this node sign.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.awaits_claim_of(peer) {
             self.unsupported.insert(peer);
         }
     }
 
-    /// Forgets that this peer does not support the rollback check. Call this when the peer disconnects, because it may come back with a
-    /// newer release.
+    /// Removes a disconnected peer from the `unsupported` set, so that it is queried again when it reconnects. It may have been upgraded by
+    /// then.
     pub(crate) fn note_disconnect(&mut self, peer: PeerIndex) {
         self.unsupported.remove(&peer);
     }
 
-    /// Discards the peers' reports of what they saw this node sign, along with `peers_vouched_since`, which was derived from them. The next
-    /// queries request a new report from every peer.
+    /// Discards the peers' reports of what they saw this node sign, so that every peer is asked for a new one. Used when a second process
+    /// has been running as this node, because it may have signed more since those reports.
     pub(crate) fn reset_claims(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;
     }
 
-    /// Stops trusting the slashing ledger, and restarts the rollback check as if the node had just started.
-    ///
-    /// Discards the peers' reports of what they saw this node sign, and everything derived from them: `trust_reason`, `lost_bound` and
-    /// `is_disputed`.
+    /// Treats the slashing DB as possibly outdated again, and restarts the check as if the node had just started. Discards the peers'
+    /// reports of what they saw this node sign, and all conclusions drawn from them.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.reset_claims();
         // Assume, as on startup, that another process was signing up to this moment.
@@ -286,8 +303,9 @@ impl Trust {
         self.began = now;
     }
 
-    /// Re-evaluates whether the slashing ledger passes the rollback check, which guards against a ledger that has lost signatures. Returns
-    /// the reason if the ledger passes during this call. Returns `None` if it passed earlier, or does not pass yet.
+    /// Re-evaluates whether the slashing DB can be accepted as up to date.
+    ///
+    /// Returns `Some` only on the call that accepts it, with the grounds for doing so. Calls before and after that return `None`.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
         // Call `confirmed_at` before the early return. The call records when the peers first confirmed the clock, and that time is needed
         // if trust is revoked later.
@@ -318,10 +336,13 @@ impl Trust {
         self.trust_reason.clone()
     }
 
-    /// Forbids signing for the slots and epochs up to `lost_until`, because the ledger may lack signatures made before that time.
+    /// Restricts signing to the slots and epochs after `lost_until`, because the slashing DB may lack signatures from before that time.
     ///
-    /// Returns true if the caller may now trust the ledger. That is normally two epochs after `lost_until`, when the duties of any lost
-    /// signatures have expired. While the restriction is still needed and the clock is unconfirmed, forbids all signing and returns false.
+    /// Returns true once the wait is over and the DB can be trusted. That is normally two epochs after `lost_until`, when any missing
+    /// signature is too old to conflict with a current duty.
+    ///
+    /// The restriction depends on the local clock. So while a conflict is still possible and `is_clock_confirmed` is false, this forbids
+    /// all attestations and blocks, and returns false.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -354,7 +375,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Raises the signing floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
+    /// Raises the lower bound for signing of all validators to at least `floor`. If the bound has changed, schedules a write to the
+    /// slashing DB, which refuses to sign at or below it.
     fn raise_common_floor(&mut self, floor: Watermark, now: Time) {
         let raised = self.common_floor.raised_to(floor);
         if raised != self.common_floor {
@@ -363,13 +385,12 @@ impl Trust {
         }
     }
 
-    /// Returns each validator's new *floor*: the limit at or below which the ledger must refuse to sign. Returns `None` unless a write is
-    /// due, because a floor may have risen or a failed write must be retried. The write then counts as in progress. The caller must write
-    /// the floors, and pass the outcome to [`Trust::finish_raising`].
+    /// Returns each validator's new lower bound for signing (*floor*), at or below which the slashing DB must refuse to sign. The caller
+    /// must write the floors to the DB, and pass the outcome to [`Trust::finish_raising`]. Returns `None` if no write is due, or if one is
+    /// already in progress.
     ///
-    /// Call this only while the peers' clocks agree with the local clock. The first call stores `now` as the time by which this node's
-    /// earlier processes had ended. A single peer's report of this node's signatures is capped at what could have been signed by then, so a
-    /// wrong clock would give a wrong cap.
+    /// Call this only while the peers' clocks agree with the local clock. The floors come from peers' reports of what this node has signed,
+    /// and a single peer is believed only up to the time of the first call. A wrong clock would make that limit wrong.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -397,10 +418,11 @@ impl Trust {
         Some(floors)
     }
 
-    /// Completes the ledger write that [`Trust::take_floors`] began. That write raises the ledger's lower bounds for signing. `outcome` is
-    /// the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
+    /// Handles the end of the write that [`Trust::take_floors`] began, which raises the slashing DB's lower bounds for signing. `outcome`
+    /// is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
     ///
-    /// Returns the validators for which the ledger lacked a signature, and the peers that reported those signatures.
+    /// Returns any evidence that the DB was outdated: the validators for which peers have seen signatures that it did not contain, and
+    /// those peers.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -421,11 +443,11 @@ impl Trust {
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Records a *dispute*: a peer reports a higher source epoch than the ledger has, and too few peers confirm it. The ledger might then
-    /// lack an attestation.
+    /// Records a *dispute*: an unconfirmed report from a peer that this node signed a higher source epoch than its slashing DB has. If the
+    /// report is true, the DB is missing an attestation.
     ///
-    /// During the first two epochs of the rollback check, a new attestation could conflict with the missing one, so the node stops trusting
-    /// the ledger. A later dispute is only recorded, because the missing attestation is too old to conflict.
+    /// In the first two epochs after the check for an outdated DB began, a new attestation could conflict with the missing one, so the node
+    /// stops trusting the DB. After that, no conflict is possible, and the dispute is only recorded.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -433,8 +455,8 @@ impl Trust {
         }
     }
 
-    /// Finds signatures that peers have reported and that are certainly missing from the ledger. Returns the affected validators and the
-    /// reporting peers.
+    /// Returns the validators in `candidates` for which the slashing DB certainly lacked a signature that a peer has reported, and the
+    /// peers that reported those signatures. A higher source epoch that too few peers confirm is not enough.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -466,14 +488,15 @@ impl Trust {
     }
 }
 
-/// Whether a peer's `claim` shows that the ledger lacked a signature of this validator. Compares the claimed source, target and slot with
-/// `validator.ledger`, the ledger's state before the peers' claims were applied.
+/// Whether a peer has seen this node sign a higher source epoch, target epoch or slot for `validator` than the slashing DB held. `claim` is
+/// the peer's report, and `validator.ledger` is what the DB held before it was updated from such reports.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)
 }
 
-/// Returns an upper bound on the epoch and slot of anything that this node's processes signed before `until`, a time on the local clock.
+/// Returns the highest epoch and slot that this node could have signed for by `until`, a time on the local clock. Includes a margin for
+/// clock error.
 fn highest_signable_by(until: Time, window: &Window) -> PreviousSignatures {
     // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);

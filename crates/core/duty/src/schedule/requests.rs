@@ -44,9 +44,11 @@ impl Schedule {
         wanted
     }
 
-    /// Records that a validator client has signed a builder request authorization for a proposal in `slot`. The client learns of its
-    /// proposals from the beacon node, so the beacon node has already computed that epoch's proposers. If this schedule still lacks them,
-    /// they are requested without delay.
+    /// Records that a validator client expects to propose in `slot`, as shown by its signing a message for a block builder
+    /// (`BuilderRequestAuth`).
+    ///
+    /// If this node still lacks that epoch's proposer duties, it requests them without delay. The beacon node must already have computed
+    /// them, because the client got them from there.
     pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
         if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
             self.demanded = Some(window.spec().epoch_of(slot));
@@ -94,8 +96,11 @@ impl Schedule {
         Some(Time(window.spec().quiet_moment_ns(slot)))
     }
 
-    /// Whether the duties must be requested again: they are incomplete, a reorg changed them, or they have no dependent root to detect a
-    /// reorg with. A cluster with no validators on chain never gets a dependent root, so it repeats the request less often.
+    /// Whether an epoch's duties must be requested again: they are incomplete, a reorg changed them, or they have no dependent root to
+    /// detect a reorg with.
+    ///
+    /// A cluster with no validators on chain never gets a dependent root. It therefore repeats the request for that reason only every
+    /// `ABSENT_SLOTS` slots, instead of every slot.
     fn needs_resolving(&self, resolved: &Resolved, slot: Slot) -> bool {
         let is_time =
             self.knows_validators() || slot.0 >= resolved.resolved_in.0.saturating_add(ABSENT_SLOTS);
@@ -121,7 +126,8 @@ impl Schedule {
         })
     }
 
-    /// Whether `SILENT_SLOTS` have passed with no head event and no refetch, so that a reorg could have been missed.
+    /// Whether this node could have missed a reorg that changed the duties in `resolved`. True if, by `slot`, at least `SILENT_SLOTS` slots
+    /// have passed since both the latest head block and the fetch of those duties.
     fn is_unwatched(&self, resolved: &Resolved, slot: Slot) -> bool {
         let latest_head = self.head.map_or(0, |head| head.slot.0);
         slot.0 >= latest_head.max(resolved.resolved_in.0).saturating_add(SILENT_SLOTS)

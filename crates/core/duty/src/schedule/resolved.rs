@@ -13,19 +13,23 @@ pub(super) struct Resolved {
     pub(super) proposer_dependent_root: Root,
     /// Whether a head event has shown that these duties have changed.
     pub(super) is_outdated: bool,
-    /// The former value of `attester_dependent_root`, if a head event has shown it to be outdated.
+    /// The previous `attester_dependent_root`, if a head event has shown it to be outdated. Kept to recognise a beacon node that still
+    /// returns the old duties from a stale cache after a reorg.
     pub(super) superseded_root: Option<Root>,
     /// Whether some duty kinds were missing from the beacon node's response. The engine then repeats the request every slot.
     pub(super) is_partial: bool,
-    /// Set if these duties came from a lagging beacon node, which lacked some of the blocks that determine them. Holds the first slot for
-    /// which this node uses these duties.
+    /// The first slot whose duties may be wrong, because they came from a beacon node that was missing blocks. `None` if the beacon node
+    /// was not lagging.
+    ///
+    /// This is one slot before the response arrived, because the node still starts the previous slot's duties when it receives them.
     pub(super) lagging_since: Option<Slot>,
     /// The past slot ranges in which this node used duties from a beacon node that was missing blocks. Maps each range's first slot to its
     /// last. Kept after the duties are refetched, to explain duties that were missed in those slots.
     pub(super) lagged: BTreeMap<Slot, Slot>,
-    /// The duty kinds that are still unknown for this epoch.
+    /// The kinds of duty, such as attester or proposer, for which this node has not yet got the epoch's assignments from a beacon node.
     pub(super) unknown: BTreeSet<DutyKind>,
-    /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
+    /// The slot in which the beacon node returned these duties. Duties that were received before their epoch are requested again when the
+    /// epoch begins.
     pub(super) resolved_in: Slot,
     pub(super) attesters: BTreeMap<Slot, BTreeMap<GroupKey, AttesterDuty>>,
     /// The attesters' keys by slot and validator index, which is how an attestation identifies its attester.
@@ -39,7 +43,8 @@ pub(super) struct Resolved {
 pub(super) type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {
-    /// Adds to a later response the known duties that it omits, provided that their dependent root is unchanged.
+    /// Copies into `later`, a newer beacon node response for the same epoch, any duties that `self` has and `later` lacks. Duties whose
+    /// dependent root has changed are not copied.
     pub(super) fn add_omitted(&self, later: &mut EpochDuties) {
         let root = self.proposer_dependent_root;
         if !root.is_zero() && root == later.proposer_dependent_root {
@@ -60,7 +65,8 @@ impl Resolved {
         add_missing(&mut later.payload_committee, members, |member| member.validator);
     }
 
-    /// Keeps the previous duties of every kind that is missing from the new response.
+    /// Fills the gaps in `self`, the epoch's newly fetched duties, from the `previous` ones. If the beacon node did not return one kind of
+    /// duty, such as the proposer or attester duties, the previous duties of that kind are kept.
     pub(super) fn complete_with(&mut self, previous: Resolved) {
         let is_previous = |kind| self.unknown.contains(&kind) && !previous.unknown.contains(&kind);
         let attesters = is_previous(DutyKind::Attester);
@@ -94,8 +100,8 @@ impl Resolved {
         self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
-    /// Whether the duties that this node used in `slot` came from a beacon node that was missing blocks. This stays true for a past slot
-    /// even after correct duties have been fetched.
+    /// Whether this node's duty assignments in `slot` may have been wrong, because they came from a beacon node that was behind the chain.
+    /// For a past slot, this stays true even after the correct assignments have been fetched.
     pub(super) fn lags_in(&self, slot: Slot) -> bool {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)

@@ -27,11 +27,11 @@ struct Retry {
 impl Retries {
     /// Schedules a retry of the request for the duties of `epoch`.
     ///
-    /// The delay equals the time since the first failure, so it roughly doubles with each retry. That time is reset whenever the chain
-    /// enters a new epoch. Once the delay exceeds a slot, the beacon node gets only the regular request that is made every slot.
+    /// The delay roughly doubles with each retry, and starts over in each new epoch. Duties are also requested once a slot, however long
+    /// the delay gets.
     ///
-    /// From Gloas on, an epoch's proposers are needed before the epoch starts. So if `epoch` is in the future, the delay is shortened to
-    /// fit the time left until then.
+    /// From Gloas on, an epoch's proposers are needed before it starts. So for a future `epoch`, the delay is shortened to retry before
+    /// then.
     pub(super) fn plan(&mut self, window: &Window, epoch: Epoch, now: Time) {
         let present = window.spec().epoch_of(window.slot_at(now));
         let retry = self.0.entry(epoch).or_insert(Retry { failing_since: now, at: None });

@@ -25,8 +25,8 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The leader may then propose
-    /// aggregates with fewer participants, and may leave out validators.
+    /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
+    /// The leader may then leave out aggregators, and propose aggregates with far fewer participants than the local beacon node's.
     pub(crate) is_late: bool,
 }
 
@@ -112,13 +112,16 @@ pub(crate) struct ContributionView<'a> {
     /// For each validator and subcommittee, whether the validator is selected as an aggregator. Only lists those whose combined selection
     /// proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
-    /// The block root in each validator's sync committee message, for the messages whose group signature has been combined.
+    /// The block root in each validator's sync committee message. Lists only messages whose partial signatures have been combined into a
+    /// full signature.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
     /// The contributions that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision, which suggests that honest
-    /// nodes disagree. The value may then leave out validators, and its contributions may have far fewer participants than the local beacon
-    /// node's.
+    /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
+    /// Such a delay suggests that honest nodes disagree.
+    ///
+    /// The leader's proposal is then accepted even if it has no contribution for some of the cluster's aggregators. Its contributions may
+    /// also have far fewer participants than the local beacon node's.
     pub(crate) is_late: bool,
 }
 
@@ -215,14 +218,14 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// Validates well-formed aggregates or contributions by their number of participants. `is_thin` is whether the leader's have fewer than
-/// half the participants of those from the local beacon node, or `None` if the beacon node has returned none yet.
+/// Checks that the consensus leader's aggregates or contributions have enough participants. Always accepts once consensus has stalled
+/// (`is_late`).
 ///
-/// If this node knows of no selected aggregator, it accepts the leader's value. It cannot fetch an aggregate to compare, and its peers need
-/// its vote now.
+/// `is_thin` is true if at least one of them has fewer than half the participants of the local beacon node's version. It is `None` if the
+/// beacon node has returned nothing yet, and the result is then normally to wait.
 ///
-/// That can happen just after startup, when the node still lacks the selection proofs. Validator clients request them only once an epoch,
-/// and Charon does not resend its partial proofs.
+/// But if `selected` shows no validator as an aggregator, this node has nothing to fetch and compare. It then accepts, because its peers
+/// need its vote now. This can happen just after startup, while the node still lacks the selection proofs.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,

@@ -6,8 +6,11 @@ use eth::{Address, Fork, Hash32, Proposal, Root, SignatureBytes, Slot};
 use super::Validity;
 use crate::{BlockPosition, BlockStatus, FetchInfo, HeadPayload, ProposerSlot, Reason};
 
-/// A leader's empty payload is rejected only if the local block pays at least this much (0.01 ETH). Honest execution clients sometimes
-/// build an empty payload, and a smaller amount is not worth delaying the block by a round.
+/// A block with an empty payload, proposed by the consensus leader, is rejected only if the block from this node's own beacon node pays at
+/// least this much (0.01 ETH).
+///
+/// Honest execution clients sometimes build an empty payload. A rejection delays the block by a consensus round, which is not worth it for
+/// a smaller amount.
 const WORTH_A_ROUND_GWEI: u64 = 10_000_000;
 
 /// The local state against which a leader's block is validated.
@@ -29,35 +32,46 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster accepts blocks from builders.
     pub(crate) takes_builders: bool,
-    /// The value of the block's builder bid in Gwei, if it has one. A payment that the builder has only promised counts too, up to the
-    /// `trusted_gwei` that the cluster has configured for that builder.
+    /// The value of the block's builder bid in Gwei, or `None` if it has no bid.
+    ///
+    /// A bid has a payment that the chain enforces, and may promise a further payment that the chain does not enforce. The promised part
+    /// counts only up to the `trusted_gwei` that the cluster has configured for that builder.
     pub(crate) bid_gwei: Option<u64>,
     /// The minimum acceptable bid, in Gwei.
     pub(crate) min_bid_gwei: u64,
-    /// The block that this node would propose.
+    /// The block that this node would propose itself, if its beacon node has built one. Validation compares the consensus leader's block
+    /// with it, for example to see whether the leader's block pays enough.
     pub(crate) alternative: Alternative,
     /// Whether the local beacon node responded without a usable block.
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// True if f + 1 nodes have proposed or voted for the block, or if consensus has gone undecided for at least f + 1 rounds (`is_late`).
-    /// Either way, an honest node probably sees the chain differently.
+    /// Whether validation is relaxed, so that the cluster does not miss the proposal. The block may then reorg out the latest block of this
+    /// node's chain. In most cases, it may also pay the proposer too little.
     ///
-    /// To avoid missing the proposal, this node then tolerates a block that orphans one block of the local chain. In most cases it also
-    /// tolerates a block that pays too little.
+    /// This is set when an honest node probably sees the chain differently. With at most f faulty nodes, either of these shows that:
+    ///
+    /// - f + 1 nodes have proposed or voted for the block.
+    /// - Consensus has gone undecided for at least f + 1 rounds (`is_late`), which faulty leaders alone cannot cause.
     pub(crate) is_lenient: bool,
-    /// Whether consensus has gone undecided for at least f + 1 rounds and f + 1 seconds, so that validation is relaxed. This node then does
-    /// not check which payload the block builds on. Honest beacon nodes can disagree on that, and further rejections would make the cluster
-    /// miss the proposal.
+    /// Whether consensus has taken so long that validation is relaxed: at least f + 1 rounds and at least f + 1 seconds, where f is the
+    /// number of faulty nodes tolerated.
+    ///
+    /// This node then does not check which payload the block builds on. Honest beacon nodes can disagree on that, and further rejections
+    /// would make the cluster miss the proposal.
     pub(crate) is_late: bool,
-    /// Whether f + 1 nodes have proposed or voted for the block. If the leader is dishonest, at least one other, honest node has then
-    /// accepted the block. Always false if f = 0, because the leader alone would meet that count without any second opinion.
+    /// Whether at least f + 1 nodes have proposed or voted for the block, where f is the number of faulty nodes tolerated. At least one of
+    /// those nodes is honest.
+    ///
+    /// Always false if f = 0, because the consensus leader alone would reach that count without a second opinion.
     pub(crate) is_seconded: bool,
-    /// Whether this is the first round.
+    /// Whether QBFT consensus on the block is still in round 1. If rounds are being skipped, this is also true in later rounds until round
+    /// 1's normal deadline.
     pub(crate) is_first_round: bool,
 }
 
-/// The block that this node would propose in place of the leader's.
+/// The block from this node's own beacon node, if it has built one. The consensus leader's block is compared with it, for example to check
+/// that it pays enough.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alternative {
     /// The local beacon node has not built its own block yet, but may still do so in time for a comparison with the leader's block.
@@ -137,16 +151,14 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Whether this node checks for itself that the leader's block pays enough, instead of following the peers that have accepted the block.
-/// The first matching rule applies:
+/// Whether this node checks that the consensus leader's block pays the proposer enough. The first matching rule applies:
 ///
-/// - Check, unless f + 1 nodes have voted for the block or consensus is overdue (`view.is_lenient`).
-/// - Skip the check if the block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
-/// - Skip it after the first round, so that the cluster does not miss the proposal.
-/// - Skip it if f + 1 nodes have voted for the block (`view.is_seconded`) and this node cannot evaluate the bid. That is the case for a
-///   nonzero bid with no local block to compare it with.
-/// - Otherwise check. An honest node without a good block of its own would accept a low bid, so its vote does not show that the bid is
-///   fair.
+/// 1. Check if validation is strict (`view.is_lenient` is false).
+/// 2. Skip if the block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
+/// 3. Skip after the first consensus round, so as not to miss the proposal.
+/// 4. Check if this node can judge the bid: it is zero, or there is a local block to compare it with. Other nodes' votes are not enough
+///    here, because a node without a good block of its own would accept a low bid.
+/// 5. Otherwise, skip only if an honest node has accepted the block (`view.is_seconded`).
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -156,8 +168,8 @@ fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     view.is_first_round && (can_validate || !view.is_seconded)
 }
 
-/// Rejects a block that does not build on its parent's payload, although the local block does (Gloas). If that payload arrived in time,
-/// fork choice would orphan such a block.
+/// Checks that the proposed block builds on its parent's execution payload (Gloas). Rejects it if it skips that payload, but the block from
+/// this node's own beacon node builds on it. If the payload arrived in time, fork choice would orphan a block that skips it.
 ///
 /// The rejection stands even if peers have voted for the block. Their votes prove little, because several honest nodes, including the
 /// leader, may all have missed the payload.
@@ -223,10 +235,12 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     view.later_blocks >= too_many && !is_own_parent
 }
 
-/// Checks that the block pays the proposer enough. This node can tell what a block pays in only two cases, and any other block passes:
+/// Checks that the proposed block pays the proposer enough, compared with the block from this node's own beacon node. The payment is known
+/// in only two cases, and any other block passes:
 ///
-/// - The block has a builder's bid. The bid must usually reach both the configured minimum and half of what the local block pays.
-/// - The payload is empty, so it pays no fees. The block is rejected if the local block pays at least `WORTH_A_ROUND_GWEI`.
+/// - The block has a builder's bid. The bid must reach both the configured minimum and half of what this node's block pays. See
+///   `is_fair_bid` for the exceptions.
+/// - The payload is empty, so it pays no fees. The block is rejected if this node's block pays at least 0.01 ETH (`WORTH_A_ROUND_GWEI`).
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {

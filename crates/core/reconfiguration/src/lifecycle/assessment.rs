@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::Epoch;
 use qbft::PeerIndex;
 
-/// An operator's confirmation of restored key shares expires after this many seconds, because the cluster may have changed by then.
+/// After restoring a backup, an operator can confirm by hand that the cluster has not replaced the restored key shares. That confirmation
+/// is valid for this many seconds, because the cluster may change later.
 pub const CONFIRMATION_S: u64 = 86_400;
 
 /// The minimum number of epochs for which old key shares are kept. This gives operators about a day to spot problems with the new shares.
@@ -19,7 +20,7 @@ pub const KEPT_EPOCHS: u64 = 256;
 /// different moments, and their reports take time to arrive.
 const RESTART_SLOTS: u64 = 2;
 
-/// The lock that a peer reports, compared with this node's lock.
+/// How a peer's cluster lock (the file that lists the cluster's operators, validators and public key shares) compares with this node's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerLock {
     /// The peer is not connected, or has not reported yet.
@@ -27,25 +28,28 @@ pub enum PeerLock {
     Unknown,
     /// The peer runs the same lock as this node.
     Same,
-    /// A different lock, which may have the same key shares and differ only in its validators.
+    /// The peer has a different cluster lock, but there is no sign of a resharing. Typically, one of the two locks has additional
+    /// validators.
     Other,
-    /// The peer is behind. Its lock still has key shares that this node no longer uses.
+    /// The peer still uses key shares from before a resharing that this node has completed.
     OldShares,
-    /// The peer's lock has a set of key shares that appears in none of this node's locks, current or past. That set may have replaced this
-    /// node's shares.
+    /// The peer uses key shares from a resharing that is unknown to this node: they match none of this node's cluster locks, current or
+    /// past. This node's shares may therefore be outdated.
     OtherShares,
 }
 
-/// How the locks of this node and a peer compare.
+/// The facts needed to decide whether a peer's different cluster lock is just a normal delay during a cluster change, or deserves a
+/// warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Comparison {
     /// How the peer's cluster lock relates to this node's.
     pub(super) lock: PeerLock,
     /// For how many slots the compared peer has been running a different cluster lock from this node.
     pub(super) differing_slots: u64,
-    /// Whether the peer's lock is the lock to which this node will switch.
+    /// Whether the peer already runs the new cluster lock that this node is waiting to switch to.
     pub(super) is_our_next_lock: bool,
-    /// Whether the peer will switch to this node's lock. `None` if the peer's release does not report this.
+    /// Whether the peer reports that it is waiting to restart with the cluster lock that this node already uses. `None` if the peer's
+    /// release does not report this.
     pub(super) peer_will_switch_to_ours: Option<bool>,
 }
 
@@ -76,30 +80,32 @@ impl Comparison {
 /// see no activity if the shares were replaced but the nodes with the new shares are offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// The cluster still uses these key shares, as confirmed by this node's operator or by all peers. A peer confirms by running the same
-    /// lock with shares that have no expiry epoch. Resharing sets such an epoch.
+    /// The cluster still uses the restored key shares. Either this node's operator has confirmed that by hand, or every peer has the same
+    /// cluster lock and none reports that the shares are being replaced.
     ///
-    /// Only in this state do epochs without attestations count towards ending the doppelganger check. Silence alone does not show that the
-    /// restored shares are safe to use. Newer shares may exist on nodes that are offline, and those nodes would sign again when they
-    /// return.
+    /// Only in this state do epochs without attestations count towards passing the doppelganger check. In other states, the silence could
+    /// just mean that nodes with newer shares are offline.
     Confirmed,
-    /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
+    /// It is not yet known whether the cluster still uses the restored key shares. Lists the peers that have yet to confirm this by running
+    /// the same cluster lock, with no expiry set for its shares. A one-operator cluster has no peers, so the list is empty and the operator
+    /// must confirm by hand.
     Unconfirmed(Vec<PeerIndex>),
-    /// More than f operators, listed here, report different key shares.
+    /// The listed peers use key shares that are unknown to this node, so the restored shares are considered outdated. The list is longer
+    /// than the number of faulty nodes that the cluster tolerates.
     Replaced(Vec<PeerIndex>),
 }
 
 impl RestoredShares {
-    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` holds the lock that each peer runs.
-    /// `confirmed_at` is when this node's operator confirmed the shares by hand. Times are Unix seconds.
+    /// Decides whether the cluster still uses the key shares that were restored from a backup:
     ///
-    /// - `Replaced`: more than f peers run key shares that this node has never had, where f is the number of faulty nodes tolerated.
-    /// - `Confirmed`: otherwise, if the operator's confirmation is recent, or if all peers run this node's lock and none is in
-    ///   `peers_with_last_epoch`.
-    /// - `Unconfirmed`: all other cases.
+    /// - `Replaced` if more than f peers use shares that are unknown to this node, where f is the number of faulty nodes tolerated.
+    /// - Otherwise `Confirmed` if this node's operator has recently confirmed the shares by hand, or if every peer confirms them.
+    /// - Otherwise `Unconfirmed`.
     ///
-    /// `peers_with_last_epoch` lists the peers whose key shares expire, which suggests that newer shares exist. All peers are needed, not
-    /// just a threshold, because a group of outdated nodes could be cut off from the rest.
+    /// A peer confirms by running this node's cluster lock, unless its shares are due to be replaced (`peers_with_last_epoch`). All peers
+    /// must confirm, because a mere threshold of them might be outdated too, and cut off from the nodes with newer shares.
+    ///
+    /// `confirmed_at`, the time of the operator's confirmation, and `now` are Unix seconds.
     pub(super) fn assess(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -132,7 +138,7 @@ impl RestoredShares {
 /// What this node knows about one operator's key shares for the current lock: whether they work, and whether they are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
-    /// The lock that the operator's node runs.
+    /// How the cluster lock that this operator's node uses compares with the local node's.
     pub(super) lock: PeerLock,
     /// Whether the node reports that all its key shares for `lock` are backed up.
     pub(super) has_backup: bool,
@@ -146,9 +152,9 @@ pub(super) struct Holder {
 /// attestations. This node keeps its old key shares until every operator runs the current lock, has a backup, and can sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
-    /// The operator's node has not shown that it runs the current lock.
+    /// The operator's node has not reported that it uses this node's current cluster lock, which has the new key shares.
     Lock,
-    /// The operator has not reported a backup.
+    /// The operator's node has not reported to this node that its new key shares are backed up.
     Backup,
     /// There is no evidence that the operator's new key shares work. Its node reports that it cannot do its duties, or has sent no partial
     /// attestation recently although validators are active.

@@ -14,7 +14,8 @@ use super::{
 use crate::node_state::Phase;
 use crate::share_bundle::recipients_hash;
 
-/// For how many epochs an operator's attestation counts as evidence that its key shares work.
+/// For how many epochs a node's latest partial attestation counts as evidence that its new key shares work. This evidence is used to decide
+/// when the old key shares can be deleted.
 const ATTESTED_EPOCHS: u64 = 2;
 
 impl Lifecycle {
@@ -68,11 +69,10 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the recovery secret once a restore from backup no longer needs it. The secret came from the backup, and decrypts the copies
-    /// of this node's key shares that peers store.
+    /// Deletes the backup's decryption key once a node restored from that backup no longer needs it.
     ///
-    /// The node needs the secret to recover newer shares if the backup turns out to be outdated. So the secret is kept until the restore is
-    /// complete, and at least `threshold` nodes use this node's lock.
+    /// If the backup is outdated, the node uses the key to decrypt its newer key shares, which peers store in encrypted form. So the key is
+    /// kept until the restore is complete, and at least `threshold` nodes, counting this one, run the same cluster lock as this node.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;

@@ -29,8 +29,13 @@ pub enum SharesState {
     /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its current
     /// key shares expire after the given epoch.
     LacksLock(Epoch),
-    /// The ledger refuses all blocks and attestations after this epoch, although this node is not in a ceremony. Either `phalanx edit` has
-    /// set that limit, or the ledger comes from a backup that was made during a ceremony.
+    /// The slashing DB will refuse all blocks and attestations after this epoch, because of a key ceremony that this process is not
+    /// running. A key ceremony sets that limit so that new key shares can take over.
+    ///
+    /// There are two possible causes:
+    ///
+    /// - The operator ran the key ceremony separately, with `phalanx edit`.
+    /// - The slashing DB was restored from a backup made during a key ceremony.
     PromisedElsewhere(Epoch),
     /// The node has its next key shares, and switches to them automatically after this epoch.
     HandingOver(Epoch),
@@ -38,8 +43,9 @@ pub enum SharesState {
     Removed(Epoch),
     /// The cluster has created new key shares that this node does not have. The node's current shares expire after the given epoch.
     Behind(Epoch),
-    /// The listed peers run a cluster lock with key shares that this node has never had. They are more than f, the number of faulty nodes
-    /// tolerated. But there is no proof yet that this node's shares were replaced.
+    /// The listed peers use key shares that are unknown to this node, so its own shares may have been replaced. The list is longer than the
+    /// number of faulty nodes that the cluster tolerates. But this node has no proof yet, in the form of the operators' signed reports of a
+    /// resharing.
     Contradicted(Vec<PeerIndex>),
 }
 
@@ -49,14 +55,15 @@ pub enum Fix {
     /// Settle an unfinished ceremony. If any operator has the new lock, copy it from that operator. Otherwise all operators abandon the
     /// change.
     SettleCeremony,
-    /// Copy the new lock from another operator.
+    /// The other operators have finished a key ceremony, but this node did not get the resulting cluster lock. Copy that lock from one of
+    /// them.
     CopyLock,
-    /// The slashing ledger has an expiry epoch for the key shares, but no key ceremony is running to replace them. The operator must do one
-    /// of these:
+    /// A key ceremony has given this node's key shares an expiry epoch, so that new shares can take over. But this node has no new shares
+    /// and is not creating any. The operator must do one of these:
     ///
-    /// - If `phalanx edit` has created a new cluster lock with new shares, start a separate node with that lock. This node keeps signing
-    ///   until its shares expire, and the new node takes over afterwards. Then stop this node.
-    /// - If no new lock exists, cancel the expiry in the ledger, so that the current shares keep signing.
+    /// - If `phalanx edit` has created a new cluster lock, start a second node with it. This node signs through the expiry epoch, and the
+    ///   second node signs from then on. Stop this node afterwards.
+    /// - If no new cluster lock exists, cancel the expiry in the slashing DB, so that the current shares keep signing.
     RunNewNode,
     /// Restore a backup, so that the node can fetch and decrypt the copy of its new key shares that its peers store. Without a backup, the
     /// cluster has to replace the operator.
@@ -77,9 +84,10 @@ pub struct SharesFacts<'a> {
     pub handover: Option<Epoch>,
     /// If a completed cluster change has removed this operator: the last epoch in which the operator's key shares may sign.
     pub leaves_after: Option<Epoch>,
-    /// The operators' signed reports that this node's current or earlier cluster locks were replaced by newer ones.
+    /// The operators' signed reports that a cluster lock was replaced by a newer one. Enough matching reports prove the replacement.
+    /// Reports are kept both for this node's current cluster lock and for the ones it used before.
     pub proofs: &'a ReplacementProofs,
-    /// The lock of every other operator.
+    /// For each peer, how its cluster lock compares with this node's.
     pub peers: &'a BTreeMap<PeerIndex, PeerLock>,
 }
 
@@ -116,11 +124,11 @@ impl SharesState {
         SharesState::by_peers(facts.peers)
     }
 
-    /// Returns `Contradicted` if more than f peers run a cluster lock with key shares that this node has never had, and `Current`
-    /// otherwise. Here, f is the number of faulty nodes that the cluster tolerates.
+    /// Infers from the peers' reports whether this node's key shares may have been replaced. Returns `Contradicted` if more than f peers
+    /// use shares that are unknown to this node, and `Current` otherwise. Here, f is the number of faulty nodes that the cluster tolerates.
     ///
-    /// Do not call this if the node knows its shares' expiry epoch. The node must keep signing through that epoch, even if its peers
-    /// already report the new shares.
+    /// Call this only if the node's shares have no known expiry epoch. During a planned switch, peers may report the new shares before the
+    /// old ones expire. The result would be `Contradicted`, which would make this node stop signing too early.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();
@@ -143,12 +151,13 @@ impl SharesState {
         }
     }
 
-    /// Whether the node must stop signing attestations and blocks, even those that its ledger would permit.
+    /// Whether the node must stop signing attestations and blocks, because its peers' reports suggest that its key shares have been
+    /// replaced. This applies even to messages that the slashing DB would allow.
     pub fn stops_signing(&self) -> bool {
         matches!(self, SharesState::Contradicted(_))
     }
 
-    /// Returns what the operator has to do in the epoch `now`, or `None` if the node needs no help.
+    /// Returns what the operator has to do about expiring or replaced key shares, or `None` if no action is needed as of the epoch `now`.
     pub fn fix(&self, now: Epoch) -> Option<Fix> {
         let is_warning_due = |last: Epoch| now.0.saturating_add(WARNING_EPOCHS) >= last.0;
         match *self {

@@ -1,4 +1,5 @@
-//! The results of a step of the node lifecycle: actions, and findings for the operator.
+//! What `Lifecycle::step` returns after reviewing a running node's cluster lock and key shares: actions for the node to execute, and a
+//! status to show the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +17,13 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether the key shares restored from a backup might have been replaced.
+    /// Whether the key shares were restored from a backup, and it is not yet confirmed that the cluster still uses them.
     ///
-    /// The doppelganger check normally ends after enough epochs in which the validators do not attest. While this is true, such epochs do
-    /// not count. Nodes with newer shares might just be offline, and would sign again when they return.
+    /// While this is true, epochs without attestations do not count towards passing the doppelganger check. The silence could just mean
+    /// that nodes with newer shares are offline.
     pub doubts_shares: bool,
-    /// Information for the operator. No decision depends on it.
+    /// The status of the node's cluster lock and key shares, such as whether the shares are about to expire. It is only shown to the
+    /// operator, and no decision depends on it.
     pub findings: Findings,
 }
 
@@ -34,47 +36,56 @@ pub enum Action {
     /// A security-sensitive action. It touches the key shares, the slashing ledger, or the *recovery secret*, which decrypts the copies of
     /// this node's key shares that peers store.
     Keys(KeyAction),
-    /// Stop (`true`) or resume (`false`) the engine's signing of attestations and blocks. Signing stops while more than f peers announce a
-    /// set of key shares that is unknown to this node, because the cluster may have replaced this node's shares.
+    /// Stop (`true`) or resume (`false`) the signing of attestations and blocks. Signing stops while the cluster may have replaced this
+    /// node's key shares: more peers than could be faulty report that they use a set of shares unknown to this node.
     ///
-    /// This action only sets a flag in the engine. It is sent when the value changes, and is not retried.
+    /// This action only sets a flag in the duty engine. It is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Tell the duty engine which peers to ignore in the doppelganger check after a restore from backup. Peers' attestations normally prove
-    /// that the restored key shares are still valid, but these peers might already be signing with newer shares. This action is sent
-    /// whenever the set changes, and is not retried.
+    /// Tell the duty engine which peers might already be signing with newer key shares.
+    ///
+    /// After a restore from backup, the node looks for evidence that its restored shares are still in use. Peers' attestations normally
+    /// count as such evidence, but not those of these peers.
+    ///
+    /// This action is sent once each time the set of peers changes.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
-    /// Verify the next cluster lock. Use the same checks as at startup.
+    /// Verify the new cluster lock that a cluster change has produced, before the node switches to it. Use the same checks as at startup.
     VerifyNext,
     /// Before a planned restart, query whether the peers can sign. This action is sent once, at the start of the slot chosen for the
     /// restart, and is not retried. If the restart is postponed, it is sent again in the new slot.
     QueryPeers,
-    /// Restart the node with the same lock.
+    /// Restart the node with the same cluster lock, to leave or re-enter its process sandbox. A key ceremony or a recovery needs the key
+    /// shares, which the node cannot read inside the sandbox.
     Restart,
-    /// Delete the share bundles that are not [kept](crate::share_bundle::Label::is_kept).
+    /// Delete the stored share bundles (encrypted backups of the operators' key shares) that are no longer
+    /// [needed](crate::share_bundle::Label::is_kept).
     SweepBundles,
     /// Add these slashed validators to the stored state of the brake, which halts signing after a slashing.
     StoreBrake(BTreeSet<ValidatorIndex>),
-    /// Give the engine the stored lists of slashed validators and of acknowledged slashings. The engine halts signing until the operator
-    /// has acknowledged every slashing. This action is sent when a list changes, and is not retried.
+    /// Give the duty engine the stored state of the *brake*, which halts signing after a validator is slashed. The state lists the slashed
+    /// validators, and those whose slashing the operator has acknowledged. Signing resumes once all are acknowledged.
+    ///
+    /// This action is sent once each time the state changes.
     PassBrake(StoredBrake),
 }
 
-/// The actions that touch key shares, a secret or the slashing ledger.
+/// The security-sensitive actions that `Lifecycle::step` can ask the node to execute. They touch the key shares, the slashing DB, or the
+/// secret key that decrypts backups of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse all blocks and attestations after this epoch.
+    /// Make the slashing DB refuse all blocks and attestations after this epoch.
     ///
-    /// Sent once when the node learns of a new expiry epoch, and not retried. If the write fails, the ledger closes and permits nothing.
-    /// The write is repeated when the ledger is reopened.
+    /// This action is not retried, because the slashing DB handles a failed write itself. It refuses all signing until it is reopened, and
+    /// then repeats the write.
     Expire(Epoch),
-    /// Sign these pending exits with the next lock's shares.
+    /// Sign these exits again, with the new key shares from a resharing. The node has signed them with its old shares, but they still lack
+    /// enough partial signatures.
     CarryExits(BTreeSet<Exit>),
     /// Create a share bundle (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
     Seal(Root, Vec<String>),
     /// Delete the old key shares.
     DeleteOldShares,
-    /// Delete the recovery secret that came from the restored backup. It decrypts the copies of this node's key shares that peers store. So
-    /// anyone who stole the disk could otherwise obtain future key shares too.
+    /// Delete the secret key that came with the restored backup. This key decrypts the copies of this node's key shares that peers store.
+    /// If it stayed on disk, anyone who stole the disk could decrypt future key shares too.
     ForgetSecret,
     /// Restart the node with the new cluster lock that a change has produced.
     Switch,
@@ -85,11 +96,12 @@ pub enum KeyAction {
 /// The status of the node's cluster locks and key shares, as determined by `Lifecycle::step` for display to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// The state of the node's key shares.
+    /// Whether the node's key shares are valid, about to expire or already replaced.
     pub shares: SharesState,
     /// For each peer, whether it runs the same cluster lock as this node, and if not, whether its key shares differ too.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
-    /// The peers whose lock has differed from ours for longer than a normal switch takes.
+    /// The peers whose cluster lock has differed from this node's for too long. A short mismatch is normal after a cluster change, because
+    /// the nodes restart with the new cluster lock at different times.
     pub other_locks: BTreeSet<PeerIndex>,
     /// Whether the restored key shares are still valid. `None` unless this process has started from a restored backup.
     pub restored: Option<RestoredShares>,
@@ -99,22 +111,28 @@ pub struct Findings {
     /// Whether the old key shares may be deleted. They must be kept for a minimum time after their last epoch. `None` if that epoch is
     /// unknown, or if the node has no old shares.
     pub retention: Option<Retention>,
-    /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
+    /// What this node is waiting to do, if anything: switch to the new cluster lock after a cluster change, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
-    /// Whether the pending exits are dropped at the switch to the new lock, because that lock has a lower threshold. Re-signing them with
-    /// the new shares would let fewer operators complete them.
+    /// Whether this node's pending voluntary exits will be dropped at the switch to new key shares. A pending exit is one that this node
+    /// has signed, but that still awaits other operators' partial signatures.
+    ///
+    /// Such exits are normally signed again with the new shares. That is not done if the new threshold is lower, because fewer operators
+    /// could then complete the exit than this operator agreed to.
     pub loses_exits: bool,
 }
 
-/// What a node waits for before or after a ceremony.
+/// A scheduled step that the node is waiting to take, usually for a cluster change: switching to a new cluster lock, restarting, or leaving
+/// the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// The node has new key shares, and is waiting to switch to them. The current shares sign up to and including this epoch, and the new
     /// ones from the next epoch.
     Handover(Epoch),
-    /// The nodes take turns to restart with a lock that adds validators. This node's turn is in this slot.
+    /// Validators have been added to the cluster, and the nodes take turns to restart with the new cluster lock. This node restarts in the
+    /// given slot.
     Turn(Slot),
-    /// The node restarts in this slot, to leave its sandbox for a ceremony or a recovery, or to re-enter the sandbox afterwards.
+    /// The node restarts in this slot to turn its process sandbox off or back on. The sandbox blocks access to the key shares, so it must
+    /// be off while the node runs a key ceremony or recovers newer shares.
     Restart(Slot),
     /// The operator leaves the cluster after this epoch.
     Leaving(Epoch),

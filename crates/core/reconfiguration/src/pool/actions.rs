@@ -6,18 +6,20 @@ use super::SuggestionPool;
 use crate::entry::{Entry, State};
 use crate::message::{Id, Kind};
 
-/// What a node has to do for a suggestion. The pool keeps returning the same action until the node reports the result.
+/// What a node has to do next to carry out a cluster change that an operator has suggested. `SuggestionPool::actions` keeps returning the
+/// same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Call [`SuggestionPool::release`] to send the peers this node's partial signatures for the suggested change. They were made when the
-    /// operator approved the change.
+    /// Call [`SuggestionPool::release`] to send the peers this node's partial signatures over the exits or validator registrations in this
+    /// cluster change. The signatures were made when the operator approved the change.
     Release(Id),
     /// Combine the partial signatures that the operators have sent, and apply the suggested change, such as a fee change or an exit. Then
     /// call [`SuggestionPool::finish`].
     Combine(Id),
-    /// Begin the ceremony and call [`SuggestionPool::set_ceremony`]. At its end, call [`SuggestionPool::report_change`] or [`SuggestionPool::fail`].
+    /// Begin the key ceremony that carries out this cluster change, and call [`SuggestionPool::set_ceremony`]. When it ends, call
+    /// [`SuggestionPool::report_change`] on success, or [`SuggestionPool::fail`].
     Begin(Id),
-    /// Abort the ceremony, unless this node has already signed the new lock.
+    /// Abort the key ceremony for this cluster change, unless this node has already signed the cluster lock that the ceremony produces.
     CallOff(Id),
     /// Leave the cluster after this epoch, because the change has removed this operator.
     Leave(Epoch),
@@ -57,8 +59,14 @@ impl SuggestionPool {
         actions
     }
 
-    /// Whether this node has to send its peers its partial signatures for the registrations or exits in `entry`. Call this only for a
-    /// change that needs no key ceremony, such as a fee change or an exit.
+    /// Whether this node should now send its peers its partial signatures for the cluster change in `entry`. Call this only for a change
+    /// that needs no key ceremony, such as a fee change or an exit.
+    ///
+    /// True if the change has enough approvals and the signatures have not been sent yet. This operator's approval must have been given
+    /// locally, not just received over the network.
+    ///
+    /// Always false for this operator's own request for pre-signed exit files. The CLI sends those signatures, after it has written the
+    /// files.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
         // A suggestion with a recipient requests signed exits as files. If our own operator made such a suggestion, the node must not send
         // the signatures. The operator's CLI command sends them, after it has written the files.
@@ -71,7 +79,14 @@ impl SuggestionPool {
     }
 }
 
-/// Whether the node has to combine the operators' partial signatures for this change. Applies only to changes without a ceremony.
+/// Whether the node should now combine the operators' partial signatures for the change in `entry`, which must need no key ceremony. True
+/// once enough operators have sent theirs, unless the change is done, expired or superseded.
+///
+/// Exits are combined even if superseded. A node that was offline may see the validators exiting, and mark the change as superseded, before
+/// it receives the signatures that caused the exit.
+///
+/// Always false for a request for pre-signed exit files. Those signatures are encrypted to the requesting operator, so the node cannot read
+/// them.
 pub(super) fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();

@@ -5,7 +5,8 @@ use eth::Root;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// A summary of a cluster lock. It holds enough to verify its operators' signed reports that a newer lock has replaced it.
+/// The hashes and node public keys of a cluster lock. When a newer lock replaces this one, each operator signs a report of that. This
+/// summary is enough to verify those reports without the full lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
     /// The lock's hash.
@@ -17,7 +18,8 @@ pub struct LockSummary {
 }
 
 impl LockSummary {
-    /// Summarises a lock. If the lock has an invalid ENR, the summary lists no nodes.
+    /// Extracts the lock's hash, the hash of its key shares and its nodes' public keys. The keys come from the operators' ENRs, so `nodes`
+    /// is empty if any ENR is invalid.
     pub fn of(lock: &Lock) -> LockSummary {
         let nodes = lock.operators().unwrap_or_default().iter().map(|operator| operator.public_key).collect();
         LockSummary { hash: lock.lock_hash, shares: lock.shares_hash(), nodes }

@@ -28,14 +28,17 @@ impl<'a> ForkRestart<'a> {
         ForkRestart { me, nodes, followed, reported, left_to_blocks: 0 }
     }
 
-    /// Whether the node must restart immediately, instead of in the slot assigned to it in the nodes' staggered restart. True if the fork
-    /// schedule that it runs with and the one that its beacon nodes report diverge within `LEAD_EPOCHS` epochs.
+    /// Whether the node must restart immediately to adopt its beacon nodes' fork schedule. Normally the cluster's nodes restart one at a
+    /// time.
+    ///
+    /// True if that schedule and the node's own already disagree, or will within `LEAD_EPOCHS` epochs of `now`.
     pub fn is_urgent(&self, now: Slot) -> bool {
         let soon = Epoch(self.followed.epoch_of(now).0 + LEAD_EPOCHS);
         self.followed.require_same(self.reported, soon).is_err()
     }
 
-    /// Whether the node should restart at the end of this slot. Call this once per slot.
+    /// Whether the node should restart at the end of slot `now`, to adopt the new fork schedule that its beacon nodes report. Call this
+    /// once per slot.
     pub fn is_due(&mut self, now: Slot, proposals: &BTreeSet<Slot>) -> bool {
         if self.is_urgent(now) {
             return true;

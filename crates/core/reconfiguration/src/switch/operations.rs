@@ -9,17 +9,19 @@ use eth::Epoch;
 /// The inputs for a switch to the next cluster lock. [`Plan::operations`] derives the file operations from them.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Whether an earlier attempt got as far as [`Operation::MarkSwitching`].
+    /// Whether an earlier attempt to switch to the new cluster lock was interrupted after recording its start on disk
+    /// ([`Operation::MarkSwitching`]).
     pub has_begun: bool,
     /// Whether the lock to switch to was recovered from a backup, or from an encrypted copy stored by a peer.
     pub is_recovered: bool,
-    /// The last epoch of the old shares; `None` if the next lock only adds validators.
+    /// The last epoch in which the old key shares may sign. `None` if the new cluster lock only adds validators, so that those shares stay
+    /// valid.
     pub last_epoch: Option<Epoch>,
-    /// Whether the operators' signed reports prove that the current key shares were replaced. A next lock that only adds validators relies
-    /// on those shares, so it is then obsolete.
+    /// Whether there is proof that the cluster has already replaced this node's current key shares. If so, a pending cluster lock that only
+    /// adds validators is obsolete, because it still relies on those shares.
     pub have_shares_ended: bool,
-    /// Whether the exits that this node has signed, but that still lack enough partial signatures, stay pending after the switch. If so,
-    /// their partial signatures are replaced by ones from the new key shares (see [`carries_exits`](super::carries_exits)).
+    /// Whether this node's voluntary exits that still lack enough partial signatures stay pending under the new cluster lock. The node
+    /// signs them again with its new key shares beforehand, so that they can. See [`carries_exits`](super::carries_exits).
     pub carries_exits: bool,
 }
 
@@ -28,14 +30,15 @@ pub struct Plan {
 pub enum Operation {
     /// Move the next lock's directory to the archive. The node does not switch to it.
     ArchiveNextLock,
-    /// Decide which pending exits survive the switch to the next lock. A *pending exit* is one that this node has signed, but that still
-    /// lacks enough partial signatures.
+    /// Decide which voluntary exits stay pending under the new cluster lock. An exit is *pending* if this node has signed it, but too few
+    /// other operators have.
     ///
-    /// The node re-signs these exits with its new key shares before the switch. Keep each re-signed exit whose original is still pending.
-    /// If `are_carried` is false, because the next lock has a lower threshold, drop them all.
+    /// The node normally signs each one again with its new key shares beforehand. Keep that signature if the exit is still pending. If the
+    /// new lock lowers the threshold (`are_carried` is false), keep none: the operator never agreed that fewer operators could complete
+    /// these exits.
     SelectExits {
-        /// Whether to keep this node's incomplete exits, re-signed with the new key shares. False if the change lowers the threshold. The
-        /// operator signed those exits under the old threshold, and did not agree that fewer operators could complete them.
+        /// Whether to keep the voluntary exits that still lack enough partial signatures. False if the new cluster lock has a lower
+        /// threshold. The operator signed those exits under the old threshold, and did not agree that fewer operators could complete them.
         are_carried: bool,
     },
     /// Record on disk that the node has begun to switch to the next cluster lock. After a crash, it must finish the switch before it runs.
@@ -45,27 +48,29 @@ pub enum Operation {
     /// Mark the node as restored from a backup. Another machine may have signed with the recovered key shares, so the slashing ledger may
     /// be incomplete.
     MarkRestored,
-    /// Record the old lock as replaced in `lock-ends.json`. That file lists the node's locks, with the operators' reports of each
-    /// replacement.
+    /// Record in `lock-ends.json` that the new cluster lock has replaced the old one. That file lists the locks that the node has run, each
+    /// with the operators' signed statements that it was replaced.
     StoreReplacementProofs {
-        /// Whether the node adds its own signed report to `lock-ends.json`, stating that the old cluster lock was replaced.
+        /// Whether this node also signs and stores its own statement that the new cluster lock replaced the old one. False if the node got
+        /// the new lock by restoring lost key shares, because it may have missed other locks in between.
         add_own_report: bool,
     },
     /// Move the new keystores into the node's keystore directory.
     BringKeystores,
-    /// Archive the keystores that the next lock does not use.
+    /// Move the keystores that the new cluster lock does not use to the archive.
     ArchiveKeystores,
     /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
-    /// Delete the old shares' selection proofs and partial exits, and install the new shares' partial exits.
+    /// Delete the stored selection proofs and partial exit signatures that were made with the old key shares. Move the partial exit
+    /// signatures made with the new shares into their place.
     ReplaceSignatures,
-    /// Record on disk that the new shares take over after this epoch.
+    /// Record on disk that the new key shares begin signing after this epoch, which is the last one for the old shares.
     NoteBegin(Epoch),
-    /// Record on disk that no process has signed with the new key shares yet, so that the next start can skip the rollback check. The new
-    /// shares sign after the given epoch.
+    /// Record on disk that the new key shares have signed nothing yet, and may sign after the given epoch. The next start then need not ask
+    /// the peers whether the slashing DB is missing signatures.
     NoteUnused(Epoch),
-    /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
-    /// ledger if necessary.
+    /// Copy the EIP-3076 signing history that came with the new cluster lock to where the node looks for it at startup. The next start
+    /// imports it into the slashing DB, creating the DB if necessary.
     DeclareHistory,
     /// Migrate the node's files about its peers to the next lock:
     ///
@@ -75,12 +80,12 @@ pub enum Operation {
     CarryOverFiles,
     /// Replace the current cluster lock with the next one.
     ReplaceLock,
-    /// Delete the directory of the next lock. This is the last step of the switch.
+    /// Delete the staging directory of the new cluster lock, whose files are now installed. This is the last operation.
     RemoveNext,
 }
 
 impl Plan {
-    /// Returns the operations of the switch, in the order in which they must be executed.
+    /// Returns the file operations that switch the node to its new cluster lock, in the order in which they must be executed.
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 

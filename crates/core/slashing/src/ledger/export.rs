@@ -8,10 +8,10 @@ use crate::history::History;
 use crate::{AttestationEpochs, Interchange, Ledger, Record, Signable, Store, ValidatorHistory};
 
 impl<S: Store> Ledger<S> {
-    /// Exports every validator's history. After importing the file, another client refuses everything that this ledger would refuse. That
-    /// holds for both minimal and complete slashing protection databases.
+    /// Exports every validator's history. After importing the file, another client refuses everything that this slashing DB would refuse.
+    /// That holds for both minimal and complete slashing protection databases.
     ///
-    /// Pruned records are represented by a single record at the floor, without a signing root.
+    /// Pruned records are represented by a single record at the validator's lower bound for signing, without a signing root.
     pub fn export(&self) -> Interchange {
         Interchange::new(self.genesis_validators_root, self.export_after(None).collect())
     }
@@ -26,13 +26,13 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestation records to export for one validator. The first has the source and target epochs of the validator's floor, its
-/// lower bound for signing, and passes that bound on to the importing client. The records above the floor follow. The list is empty if
-/// there is no attestation floor.
+/// Returns the attestation records to export for one validator. The first holds the validator's lower bound for signing (a source and a
+/// target epoch), so that the importing client adopts it. The records above that bound follow. The list is empty if the validator has no
+/// lower bound for attestations.
 ///
-/// There is one exception. If this slashing DB has imported a slashable history, a record may have its source below the floor and its
-/// target above it, or the reverse. Exporting that record would give the importing client a lower floor. In that case, the function returns
-/// only one record, with the highest source and the highest target in `history`.
+/// If a slashable history was imported, a record can have its source below the bound and its target above it, or the reverse. The importing
+/// client would take the lower epoch as its own bound, and could sign what this database refuses. In that case, only one record is
+/// returned, with the highest source and the highest target in `history`.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
@@ -56,7 +56,8 @@ fn exported_attestations(history: &History) -> Vec<Record> {
     exported
 }
 
-/// Returns the blocks to export: one record at the validator's floor, its lower bound for signing, followed by the records for later slots.
+/// Returns the block records to export for one validator. The first is for the highest slot at which the slashing DB refuses new blocks,
+/// and stands in for all earlier history. The records for later slots follow.
 fn exported_blocks(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().block else { return vec![] };
     let at_floor = exported_record(history, Signable::Block { slot: floor });
@@ -69,8 +70,8 @@ fn exported_attestation_at(history: &History, mark: AttestationEpochs) -> Record
     exported_record(history, Signable::Attestation { source: mark.source, target: mark.target })
 }
 
-/// Returns the record to export for the message `what`. The record has a signing root only if the ledger still knows that root and would
-/// sign the message again. Without a root, an importing client refuses the message.
+/// Returns the record to export for the block or attestation `what`. A signing root would let the importing client sign that exact message
+/// again. So the root is included only if this slashing DB still has it, and would allow that repeat itself.
 fn exported_record(history: &History, what: Signable) -> Record {
     match history.records().find(|record| record.what == what) {
         Some(retained) => strip_root_if_refused(history, retained),
@@ -78,8 +79,9 @@ fn exported_record(history: &History, what: Signable) -> Record {
     }
 }
 
-/// Removes the record's signing root if this ledger would refuse to sign the message again. Otherwise an importing client would recognize
-/// the root, and allow that repeat.
+/// Removes the record's signing root unless this slashing DB would allow the same message to be signed again. It may refuse even an exact
+/// repeat, for example if the message conflicts with an imported record. If the root were exported, the importing client would allow that
+/// repeat.
 fn strip_root_if_refused(history: &History, record: Record) -> Record {
     match record.signing_root {
         Some(root) if history.check(record.what, root).is_ok() => record,

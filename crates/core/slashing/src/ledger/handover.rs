@@ -18,15 +18,17 @@ impl<S: Store> Ledger<S> {
         marks.fold(Watermark::default(), Watermark::raised_to).epoch(slots_per_epoch)
     }
 
-    /// Durably stores a limit: the ledger must refuse all blocks and attestations after the handover's last epoch.
+    /// Makes the slashing DB refuse all blocks and attestations after `handover.last_epoch`, so that new key shares can safely take over.
+    /// The limit is stored durably.
     ///
-    /// The inner result is `Ok` if that limit is in force. If the ledger has already permitted a message in a later epoch, `Err` holds that
+    /// The inner result is `Ok` if that limit is in force. If a message in a later epoch has already been permitted, `Err` holds that
     /// epoch, and nothing is stored.
     ///
-    /// New key shares may rely on a limit that is already stored. So this call never moves the limit to a later epoch. Only
+    /// This call never moves a stored limit to a later epoch, because new shares may already be set to sign right after it. Only
     /// [`withdraw_handover`](Ledger::withdraw_handover) removes the limit.
     ///
     /// # Errors
+    ///
     /// The epoch is out of range, or the store fails or has failed before.
     pub fn promise_handover(&mut self, handover: Handover) -> Result<Result<(), Epoch>, Error> {
         self.require_open()?;
@@ -43,11 +45,13 @@ impl<S: Store> Ledger<S> {
         Ok(Ok(()))
     }
 
-    /// Makes the ledger refuse all blocks and attestations after the handover's last epoch. Call this once it is certain that new key
-    /// shares take over in the next epoch. Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has
-    /// later records. If a lower last epoch is already stored, the lower epoch stays in force.
+    /// Makes the slashing DB refuse all blocks and attestations after `handover.last_epoch`. Call this once it is certain that new key
+    /// shares take over in the next epoch. If an earlier limit is already stored, it stays in force.
+    ///
+    /// Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if messages have already been permitted for later epochs.
     ///
     /// # Errors
+    ///
     /// The epoch is out of range, or the store fails or has failed before.
     pub fn expire(&mut self, handover: Handover) -> Result<(), Error> {
         self.require_open()?;
@@ -66,10 +70,11 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Cancels the expiry of the key shares, if one is stored, so that the ledger permits later epochs again. Call this only if no new key
-    /// shares will take over.
+    /// Removes the limit that `promise_handover` or `expire` has stored, if any, so that the current key shares may sign in later epochs
+    /// again. Call this only if no new key shares will take over.
     ///
     /// # Errors
+    ///
     /// The store fails, or has failed before.
     pub fn withdraw_handover(&mut self) -> Result<(), Error> {
         self.require_open()?;

@@ -21,7 +21,7 @@ pub enum Strategy {
     Complete,
 }
 
-/// The result of an import.
+/// A summary of importing an EIP-3076 interchange file: which validators were imported or skipped, and which records are slashable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// The validators that are in both the ledger and the file.
@@ -143,8 +143,8 @@ impl Merge {
         }
     }
 
-    /// Raises the floor to the highest epochs and slot found in the history or in the imported `records`. This is the minimal strategy of
-    /// EIP-3076.
+    /// Raises the validator's lower bound for signing to the highest epochs and slot among its existing records and the imported `records`.
+    /// This is the minimal strategy of EIP-3076.
     fn raise_to_watermark(&mut self, records: &[Record]) {
         let all = records.iter().map(|record| Watermark::of(record.what));
         let watermark = all.fold(self.history.watermark(), Watermark::raised_to);

@@ -30,7 +30,8 @@ pub(super) fn assert_not_slashable(history: &History, record: &Record) {
     assert_eq!(history.conflict(record), None, "a slashable signature was about to be permitted");
 }
 
-/// Panics if the batch registers an already known validator, lowers a floor, or writes data for an unknown validator.
+/// Panics if committing `batch` to the slashing DB would register a validator twice, decrease a validator's lower bound for signing, or
+/// write data for an unknown validator.
 pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, batch: &Batch) {
     assert!(
         !batch.validators.iter().any(|key| histories.contains_key(key)),

@@ -20,7 +20,7 @@ pub struct MemoryStore {
 /// A simulated disk failure to inject into the next commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing is written (disk full, read-only).
+    /// The commit returns an error and writes nothing, as on a full or read-only disk.
     Write,
     /// The write succeeds but the sync fails, so a crash may lose the batch.
     Sync,
@@ -139,10 +139,10 @@ impl Store for MemoryStore {
     }
 }
 
-/// Whether the record is below the floor. The floor already refuses every message that conflicts with such a record, so compaction deletes
-/// the record.
+/// Whether `record` is below `floor`, the validator's lower bound for signing. That bound already blocks every message that conflicts with
+/// such a record, so compaction deletes the record.
 ///
-/// A record with exactly the floor's target or slot stays. Its signing root lets the ledger permit a repeat of that message.
+/// A record with exactly the bound's target epoch or slot stays. Its signing root lets the slashing DB allow a repeat of that message.
 fn is_below(record: &Record, floor: &Floor) -> bool {
     match record.what {
         Signable::Attestation { source, target } => {

@@ -1,4 +1,6 @@
-//! Encodes and decodes the envelopes that carry a ceremony's broadcast announcements and their endorsements (docs/protocol/wire.md 6.3).
+//! Encodes and decodes a key ceremony's broadcasts (docs/protocol/wire.md 6.3). The sender first asks each peer to sign (*endorse*) its
+//! message, the *announcement*. It then sends the announcement with all the signatures, which show that everyone received the same content.
+//!
 //! Announcements are forwarded byte for byte as they were received.
 
 use dkg::{EncodedAnnouncement, EndorsedAnnouncement, Input, RequestId, Topic};
@@ -9,11 +11,12 @@ use crate::charon::{any, shortened};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The protobuf field number of the message to be broadcast, inside the request that asks peers to sign (endorse) it. The final broadcast
-/// carries the same message in field `IN_MESSAGE`.
+/// The number of the protobuf field that holds a broadcast's content in the request that asks a peer to sign it. Once all peers have
+/// signed, the content is sent again, in field `IN_MESSAGE` of the final message.
 const IN_REQUEST: u32 = 3;
 const IN_MESSAGE: u32 = 2;
-/// The maximum number of endorsement signatures that are read. No ceremony has this many operators.
+/// The maximum number of operators' signatures that are read from a received broadcast. Any further ones are ignored. No key ceremony has
+/// this many operators.
 const MAX_SIGNATURES: usize = 256;
 
 /// Encodes a request for a peer to endorse (sign) an announcement.
@@ -21,12 +24,12 @@ pub(super) fn request(topic: Topic, announcement: &[u8]) -> Vec<u8> {
     envelope(topic, IN_REQUEST, announcement)
 }
 
-/// Encodes the response to an endorsement request, which carries the endorsing signature.
+/// Encodes the response to a peer that has asked this node to sign its broadcast on `topic`. The response carries this node's `signature`.
 pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
     envelope(topic, 2, signature)
 }
 
-/// Encodes an announcement together with every operator's endorsement.
+/// Encodes the final message of a broadcast: its content, and every operator's signature over that content.
 pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     let EndorsedAnnouncement { announcement, signatures } = announcement;
     let mut out = envelope(announcement.content.topic(), IN_MESSAGE, &announcement.wire);
@@ -36,7 +39,8 @@ pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     out
 }
 
-/// Reads the announcement topic from an encoded envelope.
+/// Reads the topic of an encoded broadcast message, such as the commitments of FROST round 1. `envelope` may be a request to sign a
+/// broadcast, the response to that request, or the final broadcast.
 pub(super) fn topic(envelope: &[u8]) -> Result<Topic, Reject> {
     let id = only(envelope, 1)?;
     content::topic(id).ok_or_else(|| Reject::Announcement(shortened(&String::from_utf8_lossy(id))))

@@ -13,7 +13,8 @@ pub enum Channel {
     /// A peer asks this node to sign (endorse) a message that the peer wants to broadcast. The signatures ensure that all peers receive the
     /// same content.
     Endorse = 1,
-    /// A peer's signature on a message that this node wants to broadcast, in response to `Endorse`.
+    /// A peer's signature on a message that this node wants to broadcast, sent in response to this node's `Endorse` request. The broadcast
+    /// carries all peers' signatures, to prove that everyone gets the same content.
     Endorsement = 2,
     /// A peer's broadcast message, with all operators' signatures on it, which show that everyone received the same content.
     Announcement = 3,
@@ -23,7 +24,8 @@ pub enum Channel {
     Signatures = 5,
     /// A dealer's shares for one validator, each encrypted to its recipient.
     Deals = 6,
-    /// A member's report of whether each dealer's share for one validator is valid.
+    /// In the Pedersen DKG, an operator's report of whether the secret share that it received from each dealer is valid. Each report covers
+    /// one validator.
     Responses = 7,
     /// The shares that a dealer publishes after members have complained about them.
     Justifications = 8,
@@ -32,7 +34,7 @@ pub enum Channel {
 }
 
 impl Channel {
-    /// Every channel.
+    /// Every kind of key ceremony message, in the order of the discriminants.
     pub const ALL: [Channel; 9] = [
         Channel::Endorse,
         Channel::Endorsement,
@@ -45,7 +47,8 @@ impl Channel {
         Channel::ShareKeys,
     ];
 
-    /// Returns the number that identifies this channel in ceremony journals.
+    /// Returns the number that identifies this message type in a key ceremony's journal, the file from which the ceremony resumes after a
+    /// restart.
     pub fn number(self) -> u8 {
         self as u8
     }
@@ -62,7 +65,7 @@ impl Channel {
 pub struct IncomingMessage {
     /// The sender, which the connection has authenticated.
     pub from: PeerIndex,
-    /// The kind of the message.
+    /// The message's type, which determines how `bytes` is decoded.
     pub channel: Channel,
     /// The encoded message.
     pub bytes: Vec<u8>,

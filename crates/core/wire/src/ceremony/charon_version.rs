@@ -11,9 +11,11 @@ use crate::charon::SuiteVersion;
 /// The minor version of Charon whose protocol a ceremony follows. All operators must use the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CharonVersion {
-    /// Charon v1.10, with broadcast protocol 1.0.0: signatures cover only the content.
+    /// Charon v1.10, which uses `/charon/dkg/bcast/1.0.0` to send a message to all operators. Their signatures on such a message cover only
+    /// its type and content.
     V1_10,
-    /// Charon v1.11, with broadcast protocol 2.0.0: signatures cover the ceremony, the topic and the content.
+    /// Charon v1.11, which uses `/charon/dkg/bcast/2.0.0` to send a message to all operators. Their signatures on such a message cover its
+    /// type and content, and also the IDs of the key ceremony and of the message.
     V1_11,
 }
 
@@ -27,8 +29,8 @@ impl CharonVersion {
         SuiteVersion::read(version).is_some_and(|version| version.numbers == (1, minor))
     }
 
-    /// Returns the libp2p protocol name for the channel's messages. An endorsement is sent as the response on its request's stream, so both
-    /// share a protocol.
+    /// Returns the libp2p protocol name for `channel`, a kind of key ceremony message. `Endorse` (a request to sign a broadcast message)
+    /// and `Endorsement` (its response) travel on the same stream, so they have the same name.
     pub fn protocol(self, channel: Channel) -> &'static str {
         match (channel, self) {
             (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/sig",
@@ -44,7 +46,8 @@ impl CharonVersion {
         }
     }
 
-    /// Computes the digest that operators sign to endorse an announcement.
+    /// Computes the digest of a message that an operator wants to broadcast in a key ceremony. All operators sign this digest, which
+    /// ensures that they all get the same message.
     pub(crate) fn digest(self, session: &[u8; 32], id: &str, type_url: &str, value: &[u8]) -> Digest {
         let mut hash = Sha256::new();
         match self {

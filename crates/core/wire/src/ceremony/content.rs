@@ -13,7 +13,8 @@ use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 use crate::share_map::BindFault;
 
-/// Maps each announcement topic to its broadcast id and its protobuf type URL. The last entry is specific to Phalanx.
+/// The wire names of each kind of key ceremony broadcast: the ID in its envelope, and the protobuf type URL of its content. The last entry
+/// is specific to Phalanx.
 const TOPICS: [(Topic, &str, &str); 5] = [
     (
         Topic::FrostCommitments,
@@ -34,8 +35,9 @@ const TOPICS: [(Topic, &str, &str); 5] = [
     (Topic::SignedUpTo, "/phalanx/dkg/signed_up_to", "type.googleapis.com/phalanx.wire.SignedUpTo"),
 ];
 
-/// The maximum size of one entry in bytes: a curve point for each possible share, plus the other fields. Larger entries are rejected
-/// without decoding.
+/// The maximum size in bytes of one entry in a key ceremony message's list, such as one validator's commitments. Allows for 256 curve
+/// points of 50 encoded bytes each, one per possible key share, plus 256 bytes for other fields. Larger entries are rejected without
+/// decoding.
 const MAX_ENTRY: usize = 256 * 50 + 256;
 
 pub(super) fn names(topic: Topic) -> (&'static str, &'static str) {
@@ -132,8 +134,10 @@ impl Codec {
         proto::FrostParties { validator, source: share_number(self.me), target: to.map_or(0, share_number) }
     }
 
-    /// Returns the validator number of a received FROST entry, after checking that its sender is `from` and its recipient is `to`. If `to`
-    /// is `None`, the entry must be addressed to everyone.
+    /// Checks the address fields (`parties`) of one validator's entry in a received FROST DKG message, and returns that validator's
+    /// position in the key ceremony.
+    ///
+    /// The sender must be `from`, and the recipient must be `to`. If `to` is `None`, the entry must be addressed to everyone.
     pub(super) fn validator(
         &self,
         from: PeerIndex,

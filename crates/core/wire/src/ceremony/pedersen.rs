@@ -12,12 +12,13 @@ use super::{Channel, Codec, proto};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The bytes allowed per operator in a Pedersen message. The size limit is `ROOM` times the number of operators, plus `REST`. An honest
-/// message needs 160 bytes per operator, plus 150.
+/// The bytes allowed per operator in a received Pedersen DKG message. The size limit is `operators * ROOM + REST`, where `REST` covers the
+/// fixed part. An honest message needs `operators * 160 + 150` bytes.
 const ROOM: usize = 192;
 const REST: usize = 256;
 
-/// The protobuf field numbers that are repeated fields in any of the Pedersen messages.
+/// The protobuf field numbers under which a Pedersen DKG message can hold a list. Before a message is decoded, these fields are counted, to
+/// reject a list that is longer than the number of operators.
 const LISTS: [u32; 2] = [2, 3];
 
 impl Codec {

@@ -22,15 +22,16 @@ pub struct SyncReport {
     /// The sender's protocol version.
     #[prost(string, tag = "4")]
     pub version: String,
-    /// The sender's step in the ceremony.
+    /// A counter of how far the sending node has progressed through the key ceremony. It may be lower than before if the sender has
+    /// restarted.
     #[prost(int64, tag = "5")]
     pub step: i64,
-    /// The operator's name for the sending node.
+    /// The sending node's display name, as chosen by its operator.
     #[prost(string, tag = "6")]
     pub nickname: String,
 }
 
-/// A peer's acknowledgement of a `SyncReport`.
+/// A peer's acknowledgement of a `SyncReport`, the message in which a node reports which step of the key ceremony it has reached.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncResponse {
     /// The timestamp of the `SyncReport` being acknowledged, which is the message in which a node reports its current ceremony step.
@@ -70,7 +71,8 @@ pub(super) struct FrostOpening {
 pub(super) struct FrostShare {
     #[prost(message, optional, tag = "1")]
     pub(super) parties: Option<FrostParties>,
-    /// The recipient's share number. It duplicates `parties.target`.
+    /// The recipient's share number, which is its operator index plus one. The wire format repeats this number in the `parties` field, and
+    /// the recipient rejects the message if either copy is wrong.
     #[prost(uint32, tag = "2")]
     pub(super) member: u32,
     #[prost(bytes = "vec", tag = "3")]
@@ -102,8 +104,8 @@ pub(super) struct NodeSignature {
 pub(super) struct SignedUpTo {
     #[prost(uint64, tag = "1")]
     pub(super) epoch: u64,
-    /// The session ID of the key generation for the first validator. It is derived from the operators' ephemeral keys, and so binds the
-    /// message to this ceremony.
+    /// A session ID that binds the message to this key ceremony, because it is derived from the operators' ephemeral keys. Each validator's
+    /// key generation has its own session ID, and this message uses the first validator's.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) session: Vec<u8>,
 }

@@ -21,8 +21,11 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The tag for deposit signatures. A ceremony reuses the message that carries a duty's partial signatures, and puts a tag for what was
-/// signed in its slot field. The smallest deposit amount uses this number, and each further amount uses the next one.
+/// The `slot` value that marks partial signatures over deposits of the smallest amount. The next larger amount uses `DEPOSITS + 1`, and so
+/// on.
+///
+/// A key ceremony sends its partial signatures in the same message type as a duty does. It has no real slot, so it uses that field to say
+/// what was signed.
 const DEPOSITS: u64 = 200;
 
 fn slot(object: SignedObject) -> u64 {
@@ -47,7 +50,8 @@ fn signed(duty: &proto::Duty) -> Result<SignedObject, Reject> {
     }
 }
 
-/// Returns the object that an encoded signature set signs: the lock hash, the registrations or the deposits.
+/// Returns what the partial signatures in an encoded key ceremony message are for: the cluster lock's hash, the builder registrations, or
+/// the deposits of one amount.
 pub(super) fn object(set: &[u8]) -> Result<SignedObject, Reject> {
     signed(&read_set(set)?.0)
 }

@@ -5,7 +5,8 @@ use crate::reject::Reject;
 
 /// The type URL of the duty data that a cluster reaches consensus on.
 pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.UnsignedDataSet";
-/// The type URL of the priority protocol's result, which is also a consensus value.
+/// The type URL of the versions, protocols and block types that the nodes have in common, as determined by Charon's priority protocol. The
+/// cluster reaches consensus on this result, as it does on duty data.
 pub(crate) const PRIORITY_RESULT: &str = "type.googleapis.com/core.corepb.v1.PriorityResult";
 pub(crate) const STRING_VALUE: &str = "type.googleapis.com/google.protobuf.Value";
 
@@ -35,7 +36,8 @@ pub(crate) fn decode(any: &[u8]) -> Result<(&str, &[u8]), Reject> {
     Ok((type_url, message))
 }
 
-/// Wraps a string in an `Any`, as the priority protocol does. The string's hash includes this wrapping (docs/protocol/wire.md 4.8).
+/// Wraps a string in a protobuf `Any`. Charon's priority protocol, in which nodes negotiate versions and protocols, sends and hashes its
+/// strings in this form (docs/protocol/wire.md 4.8).
 pub fn string_any(text: &str) -> Vec<u8> {
     let mut value = Vec::new();
     put_bytes(3, text.as_bytes(), &mut value);

@@ -43,7 +43,8 @@ impl Cache {
         }
     }
 
-    /// Looks up the cached value that was decoded from these bytes. Comparing bytes is far cheaper than hashing them.
+    /// Returns the cached consensus value for this kind of duty whose encoding is `bytes`, if any. The lookup compares the bytes directly,
+    /// which is far cheaper than computing a hash to use as the key.
     pub(super) fn value(&self, kind: DutyKind, bytes: &[u8]) -> Option<Value> {
         let known = self.values.iter().rev().find(|(known, value)| *known == kind && *value.bytes == *bytes);
         known.map(|(_, value)| value.clone())

@@ -32,8 +32,10 @@ pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {
     draft.signed(me, message.encode_to_vec().into())
 }
 
-/// Whether a peer that supports only Charon's encoding would accept the message. The message must include every value that it refers to.
-/// Also, no value may be a block that a Phalanx node has blinded itself, keeping the payload.
+/// Whether a peer that supports only Charon's encoding would accept the message. This requires both of the following:
+///
+/// - The message includes every value that it refers to by hash.
+/// - No value is a block that a Phalanx node has blinded itself. Only that node has such a block's execution payload.
 pub fn can_encode(ConsensusMessage { message, values, .. }: &ConsensusMessage) -> bool {
     missing_value(message, values).is_none() && !values.iter().any(is_held_block)
 }

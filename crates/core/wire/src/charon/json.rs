@@ -5,8 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::reject::Reject;
 
-/// Returns the trimmed bytes if they look like a JSON object. SSZ that starts with an offset or a fork number never does. For other SSZ,
-/// use [`ssz_or_json`].
+/// Returns the bytes without surrounding whitespace if they start with `{`, like a JSON object. Otherwise returns `None`.
+///
+/// Use this to tell JSON from SSZ only if the SSZ starts with a field offset or a fork number. Other SSZ can start with `{` by chance, so
+/// use [`ssz_or_json`] for it.
 pub(super) fn text(bytes: &[u8]) -> Option<&[u8]> {
     beginning_with(b"{", bytes)
 }
@@ -26,10 +28,11 @@ fn beginning_with<'a>(bracket: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     if trimmed.starts_with(bracket) { Some(trimmed) } else { None }
 }
 
-/// Returns the SSZ decoding result, or falls back to JSON if SSZ decoding failed.
+/// Returns `ssz`, the result of decoding `bytes` as SSZ. If that decoding failed and `bytes` look like a JSON object, decodes them with
+/// `read` instead.
 ///
-/// Use this where the first byte cannot tell SSZ from JSON. Valid JSON for the type must never have a valid SSZ size, or it could be
-/// decoded as SSZ.
+/// Use this where the first byte cannot tell SSZ from JSON. The type's JSON must never have the same length as a valid SSZ encoding, or it
+/// could be mistaken for SSZ.
 pub(super) fn ssz_or_json<'a, T>(
     ssz: Result<T, DecodeError>,
     bytes: &'a [u8],

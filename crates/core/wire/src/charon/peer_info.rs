@@ -11,7 +11,8 @@ use crate::reject::Reject;
 /// Information that a peer sends about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// The peer's protocol suite version, such as `v1.10.0`.
+    /// The Charon version whose protocols the peer speaks, such as `v1.10.0`. Phalanx nodes report a Charon version here too, and their own
+    /// in `release`.
     pub version: String,
     /// The hash of the cluster lock that the peer is running with.
     pub lock_hash: Vec<u8>,
@@ -39,19 +40,18 @@ pub struct PeerInfo {
     /// Whether the peer's slashing ledger has an expiry epoch for its key shares, after which they will not sign. A peer on Phalanx 0.4.0
     /// never sets this.
     pub has_promised: bool,
-    /// The hash of the lock that the peer is waiting to switch to. Empty if there is no such lock, and `None` if its software does not
-    /// report this.
+    /// The hash of the new cluster lock that the peer has after a cluster change, but does not use yet. Empty if there is no such lock, and
+    /// `None` if the peer's software does not report this.
     pub next_lock_hash: Option<Vec<u8>>,
     /// The epoch of the last fork in the peer's fork schedule. `None` if its software does not report this.
     pub last_fork_epoch: Option<u64>,
-    /// The operator indices of the cluster nodes that the sender needs to relay its connections. There is one entry for each peer that the
-    /// sender can reach only through a single other node, and it names that other node. So an index appears twice if that node is the only
-    /// route to two peers.
+    /// The operator indices of the nodes that the sender depends on as relays. For each peer that the sender can reach only through one
+    /// other cluster node, the list has that relaying node's index. So an index appears twice if that node is the only route to two peers.
     pub sole_relays: Vec<u8>,
     /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
     pub gloas_gaps: u32,
-    /// The slot of the peer's latest signing failure that its operator has dismissed with `status --dismiss`. The receiver then dismisses
-    /// the failure too. Release 0.6.0 never reports one.
+    /// The latest slot in which the sender failed to sign, for a cause that its operator has since marked as fixed with `phalanx status
+    /// --dismiss`. The other nodes then stop warning about that failure. Release 0.6.0 never sets this.
     pub repaired_slot: Option<u64>,
     /// Whether the peer can sign the next duty. `None` for Charon, and for releases up to 0.7.0.
     pub ability: Option<Ability>,
@@ -60,9 +60,9 @@ pub struct PeerInfo {
 /// A node's own assessment of whether it can sign the next duty. The discriminants are the wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ability {
-    /// The node can sign.
+    /// The node reports that it can sign its next validator duty.
     Signs = 1,
-    /// The node cannot sign yet, but will do so without any action by its operator.
+    /// The node reports that it cannot sign its next validator duty yet, but that it will become able to sign without its operator's help.
     Waits = 2,
     /// The node cannot sign until something is fixed.
     Unable = 3,

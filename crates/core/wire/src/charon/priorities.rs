@@ -20,14 +20,14 @@ use crate::reject::Reject;
 /// The maximum size of one peer's priority message, in bytes. Charon's messages are about one kilobyte.
 pub const MAX_PRIORITY_BYTES: usize = 64 << 10;
 
-/// Signs a node's priorities with its node key.
+/// Signs a node's *priorities*, its ranked lists of supported versions, protocols and block types, with the node's identity key.
 pub fn sign_priorities(key: &NodeKey, preferences: PeerPriorities) -> SignedPriorities {
     let unsigned = SignedPriorities { preferences, signature: Vec::new() };
     let signature = key.sign(&hash_bytes(&encode(&unsigned).encode_to_vec())).to_vec();
     SignedPriorities { signature, ..unsigned }
 }
 
-/// Encodes signed priorities.
+/// Encodes a node's signed lists of supported versions, protocols and block types as Charon's protobuf message.
 pub fn encode_priorities(signed: &SignedPriorities) -> Vec<u8> {
     encode(signed).encode_to_vec()
 }
@@ -39,7 +39,8 @@ pub fn peer_id(key: &NodePublicKey) -> String {
     bs58::encode([&PREFIX[..], &key.to_bytes()].concat()).into_string()
 }
 
-/// Returns the hash by which priority topics are sorted.
+/// Hashes the name of a negotiated topic, such as `version` or `protocol`. The result of Charon's priority protocol lists its topics in the
+/// order of these hashes.
 fn topic_hash(topic: &str) -> [u8; 32] {
     hash_bytes(&string_any(topic))
 }
@@ -58,7 +59,7 @@ fn encode(signed: &SignedPriorities) -> proto::PeerPriorities {
     }
 }
 
-/// Encodes and hashes the priority protocol's result as a consensus value.
+/// Encodes and hashes the versions, protocols and block types that the nodes have in common, so that the cluster can run consensus on them.
 pub(super) fn value(common: Arc<CommonPriorities>) -> Value {
     let bytes = encode_common(&common);
     Value { hash: Hash(hash_bytes(&bytes)), content: duty::Content::Priorities(common), bytes: bytes.into() }
@@ -90,9 +91,11 @@ impl Codec {
         Some(value(Arc::new(CommonPriorities { reports: reported, topics })))
     }
 
-    /// Decodes the priorities that the peer `from` sent, and verifies its signature.
+    /// Decodes the ranked lists of supported versions, protocols and block types that the peer `from` sent, and verifies the peer's
+    /// signature.
     ///
     /// # Errors
+    ///
     /// The message is malformed, claims a different sender, or has an invalid signature.
     pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPriorities, Reject> {
         let signed = read(bytes)?;
@@ -103,8 +106,10 @@ impl Codec {
         Ok(signed)
     }
 
-    /// Decodes a consensus leader's proposal of the versions, protocols and block types that the peers have in common. Verifies the
-    /// signatures on the peers' lists included in it. The engine checks whether the proposed scores follow from those lists.
+    /// Decodes a consensus leader's proposal of the versions, protocols and block types that the peers have in common. The proposal
+    /// contains each peer's signed preferences, and a ranking computed from them.
+    ///
+    /// This verifies the peers' signatures. The duty engine checks the ranking.
     pub(super) fn common_priorities(&self, received: &[u8]) -> Result<Value, Reject> {
         // Checked before anything is allocated for it.
         let limit = (self.peers.len() + 1) * MAX_PRIORITY_BYTES;

@@ -46,34 +46,40 @@ pub(crate) struct PeerInformation {
     /// Whether the node has a backup of all its key shares for its current lock.
     #[prost(bool, optional, tag = "1002")]
     pub(crate) has_backup: Option<bool>,
-    /// The hash of the lock that the node is waiting to switch to. Empty if there is none.
+    /// The hash of the new cluster lock that the sender will switch to after a cluster change. Empty if no switch is pending. `None` if the
+    /// sender's software does not report this.
     #[prost(bytes = "vec", optional, tag = "1003")]
     pub(crate) next_lock_hash: Option<Vec<u8>>,
     /// The epoch of the last fork in the schedule that the node follows.
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
-    /// The operator indices of the cluster nodes that the sender needs to relay its connections. There is one entry for each peer that the
-    /// sender can reach only through a single other node, and it names that other node. So an index appears twice if that node is the only
-    /// route to two peers.
+    /// One entry for each peer that the sender can reach only through a single relaying cluster node. The entry is the operator index of
+    /// that relaying node. For example, `[2, 2]` means that the sender depends on operator 2 to reach two of its peers.
     #[prost(bytes = "vec", tag = "1005")]
     pub(crate) sole_relays: Vec<u8>,
-    /// Whether the node's ledger has stored a last epoch, after which its key shares will not sign.
+    /// Whether the sender's key shares are set to expire so that new ones can take over. Its slashing protection database then refuses to
+    /// sign after a stored epoch.
     #[prost(bool, tag = "1006")]
     pub(crate) has_promised: bool,
-    /// A bitmask of the node's components that are not known to be ready for Gloas.
+    /// A bitmask of the sender's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5).
+    ///
+    /// Bits 0 to 4 mean "not ready" for a beacon node, the validator client, a remote signer, a builder and the execution client, in that
+    /// order. Bits 16 to 20 mean "unknown" for the same components.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the node accepts builder blocks. Present only if its operator has not configured `builder-api`, so that the node copies the
-    /// setting from its peers.
+    /// Whether the sender accepts builder blocks, if it follows its peers on this because its operator has not set `builder-api`. `None` if
+    /// the operator has set it.
     ///
-    /// Such a node always sends false in `builder_api_enabled` (field 6). Nodes that copy the setting turn builders on only if most
-    /// operators have enabled them explicitly. Release 0.6.0 would wrongly count true in that field as such a choice.
+    /// Such a node turns builders on only if most operators have enabled them explicitly. It always sends false in `builder_api_enabled`,
+    /// because peers on Phalanx 0.6.0 would count true there as an explicit choice.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
-    /// The slot of the node's latest signing failure that its operator has dismissed with `status --dismiss`.
+    /// The latest slot in which the sender failed to sign and whose cause its operator has since marked as fixed, with `phalanx status
+    /// --dismiss`. The receiver then clears its own record of that failure.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
-    /// Whether the node can sign the next duty: 1 if it can, 2 if it is waiting, and 3 if it cannot.
+    /// Whether the sender can sign the next duty: 1 if it can, 2 if it is still waiting after startup and needs no action, and 3 if it
+    /// cannot until something is fixed.
     #[prost(uint32, optional, tag = "1010")]
     pub(crate) ability: Option<u32>,
 }
@@ -114,7 +120,7 @@ pub(crate) struct PartialSignature {
     /// The signed object together with the signature. The encoding depends on the duty.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) data: Vec<u8>,
-    /// A copy of the signature; receivers ignore it.
+    /// A copy of the signature inside `data`. Receivers ignore this copy, and use the one in `data`.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) signature: Vec<u8>,
     /// The 1-based index of the key share that signed.
@@ -131,7 +137,8 @@ pub(crate) struct Wrapped {
     pub(crate) value: Vec<u8>,
 }
 
-/// One peer's signed preferences in Charon's priority protocol. The request and the response both use this message.
+/// One peer's signed, ranked lists of the versions, protocols and block types that it supports. Nodes exchange these lists in Charon's
+/// priority protocol, to agree on which to use. The request and the response both use this message.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerPriorities {
     #[prost(message, optional, tag = "1")]
@@ -151,12 +158,13 @@ pub(crate) struct PeerPriorities {
 pub(crate) struct PeerTopic {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Wrapped>,
-    /// The peer's priorities for this topic, most preferred first.
+    /// The options that the peer supports for the setting named in `topic`, such as protocol IDs, most preferred first.
     #[prost(message, repeated, tag = "2")]
     pub(crate) priorities: Vec<Wrapped>,
 }
 
-/// The priority protocol's result, which the cluster reaches consensus on: the peers' signed messages, and the scored priorities.
+/// The versions, protocols and block types that enough nodes support, in the form that the cluster runs consensus on. `messages` holds each
+/// node's signed preferences, and `topics` the rankings computed from them.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonResult {
     #[prost(message, repeated, tag = "1")]
@@ -165,7 +173,8 @@ pub(crate) struct CommonResult {
     pub(crate) topics: Vec<CommonTopic>,
 }
 
-/// One ranked list in the result of Charon's priority protocol, such as the versions or protocols that enough peers support.
+/// The cluster's combined ranking for one topic, such as `version` or `protocol`. It is computed from the nodes' preferences, and lists the
+/// options that enough of them support.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]

@@ -14,7 +14,8 @@ use super::{Codec, json, priorities};
 use crate::fields::{Field, Fields, map_entry, put_map_entry};
 use crate::reject::Reject;
 
-/// The maximum number of entries in a set. No cluster has this many validators.
+/// The maximum number of per-validator entries in one message, such as a consensus value or a set of partial signatures. No cluster has
+/// this many validators.
 pub(crate) const MAX_ENTRIES: usize = 16_384;
 
 /// A JSON value may be at most this many times as large as its SSZ encoding, plus `ROOM` bytes for field names.
@@ -50,7 +51,8 @@ pub fn encode_set<'a>(entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -
     out
 }
 
-/// Hashes a deterministic encoding. The hash is the hash tree root of its chunks, without the length mixed in (docs/protocol/wire.md 4.2).
+/// Hashes the deterministic protobuf encoding of a message, such as a consensus value. The hash is the SSZ Merkle root of the bytes, split
+/// into 32-byte chunks, without the length mixed in (docs/protocol/wire.md 4.2).
 pub fn hash(encoding: &[u8]) -> [u8; 32] {
     hash_bytes(encoding)
 }

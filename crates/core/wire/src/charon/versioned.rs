@@ -15,16 +15,18 @@ pub(super) struct BlockHeader {
 pub(super) enum BlockForm {
     Full = 0,
     Blinded = 1,
-    /// A full block that one node has blinded for consensus, while that node keeps the payload. Used only in the fast protocol between
-    /// Phalanx nodes, never with Charon.
+    /// A block from which a cluster node has removed the execution payload before proposing it to its peers. That node keeps the payload.
+    /// Used only between Phalanx nodes, never with Charon.
     Held = 2,
 }
 
-/// The error for an invalid `BlockHeader`, the wire prefix before an encoded block (not a beacon block header). Also used if the message
-/// does not allow the block in the form that was sent, such as only its root.
+/// The error for an invalid `BlockHeader`, the wire prefix before an encoded block (not a beacon block header).
+///
+/// Also the error for a block in a form that its message does not allow, such as a bare block root where the whole block is required.
 pub(super) const BAD_BLOCK_HEADER: Reject = Reject::Malformed("block header");
 
-/// The size of the header that precedes a block, in bytes. The header's last four bytes repeat this number as an offset.
+/// The size, in bytes, of the wire prefix before an encoded block: 8 for the fork, 1 for the `BlockForm` and 4 for the block's offset. The
+/// block follows the prefix directly, so that offset always equals this size.
 const BLOCK_HEADER: u32 = 13;
 
 impl BlockHeader {

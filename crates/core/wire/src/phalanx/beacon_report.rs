@@ -7,13 +7,15 @@ use eth::{Checkpoint, Epoch, Root, Slot};
 use super::reader::{Reader, put_number, put_optional};
 use crate::reject::Reject;
 
-/// The report flag that is set if the sender requires two different consensus and execution clients to agree on checkpoints.
+/// A bit in the flags byte of a `BeaconReport`. It is set if the sender uses `--two-client-rule`: it accepts source and target checkpoints
+/// only if two different consensus clients and two different execution clients agree on them.
 const TWO_CLIENTS: u8 = 1;
 
 /// The flag for a beacon node that is missing the latest blocks. If its checkpoints differ, that does not indicate a chain split.
 const IS_TRAILING: u8 = 1;
 
-/// The maximum size of the checkpoint table: one entry per beacon node, plus one for the confirmed checkpoints.
+/// The maximum number of distinct source and target checkpoint pairs in an encoded `BeaconReport`: one per beacon node, plus the pair that
+/// won the vote among the sender's beacon nodes.
 const MOST_CHECKPOINTS: usize = BeaconReport::MOST_ENDPOINTS + 1;
 
 pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {

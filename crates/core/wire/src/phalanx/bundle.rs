@@ -13,11 +13,11 @@ use super::signed;
 use crate::charon::{Codec, DecodedPartials, MAX_ENTRIES, signed_kind};
 use crate::reject::Reject;
 
-/// The length of the group key prefix that identifies a validator. An index into the lock would not work, because nodes have different
-/// locks while validators are being added.
+/// How many leading bytes of a validator's public key identify the validator in a bundle of partial signatures. An index into the cluster
+/// lock would not work, because nodes have different locks while validators are being added.
 const SHORT_ID: usize = 6;
 
-/// The length of a full group key, in bytes.
+/// The length of a validator's whole public key, in bytes. The whole key identifies a validator when its `SHORT_ID` prefix is not enough.
 const FULL_ID: usize = 48;
 
 impl Codec {

@@ -1,5 +1,5 @@
-//! Encodes and decodes the messages of `/phalanx/consensus/2.0.0`: consensus votes, which refer to their values by hash, and the fast
-//! protocol's unsigned messages (docs/protocol/fast-wire.md).
+//! Encodes and decodes the messages of `/phalanx/consensus/2.0.0`, which only Phalanx nodes support (docs/protocol/fast-wire.md). These are
+//! signed consensus votes, which refer to their values by hash, and unsigned messages such as status reports and value requests.
 
 use duty::{
     ConsensusMessage, Duty, DutyKind, MOST_REPORTED_SLASHINGS, PeerMessage, PeerStatus, SyncHead, Value,
@@ -51,7 +51,10 @@ pub fn is_vote(bytes: &[u8]) -> bool {
     bytes.first() == Some(&VOTE)
 }
 
-/// Encodes an unsigned message. A payload is written without its blobs.
+/// Encodes a message that is not a consensus vote, such as a status report or a value request. These messages are not signed.
+///
+/// `PeerMessage::Payload`, a Gloas block with its execution payload, is written without its blobs. The node that has the blobs publishes
+/// them itself.
 pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     match message {
@@ -130,8 +133,10 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
 }
 
 impl Codec {
-    /// Decodes and verifies a consensus vote and its justification. The result includes the vote's own value if that was sent, and no other
-    /// values.
+    /// Decodes and verifies a QBFT vote and the earlier votes that justify it.
+    ///
+    /// Votes refer to duty data, such as a block, by hash. The result includes the data for this vote only if the sender attached it, and
+    /// never the data for the justifying votes.
     ///
     /// # Errors
     /// The first problem found. The caller should drop the vote.
@@ -153,10 +158,11 @@ impl Codec {
         Ok(ConsensusMessage { duty, message, values })
     }
 
-    /// Decodes an unsigned message.
+    /// Decodes a peer message other than a consensus vote, such as a status or a request for a block. Unlike votes, these messages are not
+    /// signed by the sending node.
     ///
     /// # Errors
-    /// The message is malformed or of an unknown type, or its value does not have the hash that is claimed for it.
+    /// The message is malformed or of an unknown type, or it carries duty data that does not match the hash sent with it.
     pub fn peer_message(&self, bytes: &[u8]) -> Result<PeerMessage, Reject> {
         limits::size(bytes.len())?;
         let reader = &mut Reader::new("message of the fast protocol", bytes);
@@ -227,8 +233,8 @@ fn read_slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
         .map(PeerMessage::Slashed)
 }
 
-/// Decodes a peer's status. Flags, duty kinds and trailing fields from later versions are ignored, because rejecting the status would make
-/// that peer count as Charon-only.
+/// Decodes a peer's status. Flags, duty kinds and trailing fields from later versions are ignored. Rejecting the status would make this
+/// node treat the peer as one that does not support Phalanx's own peer protocol.
 fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
     let time = |reader: &mut Reader<'_>| reader.array().map(|bytes| Time(i64::from_le_bytes(bytes)));
     let flags = reader.byte()?;

@@ -1,5 +1,7 @@
-//! The protobuf messages of the rollback check (docs/protocol/rollback-check.md). Field names are not sent, so only field numbers and types
-//! must stay stable.
+//! The protobuf messages of the rollback check, in which a node queries its peers to detect an outdated slashing protection database or a
+//! second process with its keys (docs/protocol/rollback-check.md).
+//!
+//! Field names are not sent, so only field numbers and types must stay stable.
 
 use prost::Message;
 
@@ -20,23 +22,25 @@ pub(super) struct Instance {
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// The timestamp `at_ns` from the recipient's last reply, echoed back. Only a process that received that reply can know it, so it
-    /// proves that the sender was running at that time.
+    /// The timestamp (`at_ns`) of the queried peer's last reply, echoed back. Only a process that received that reply can know it, so it
+    /// proves that the sender was running at that time. This helps the peer to detect two copies of one node running at once.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
-    /// Whether the sender wants the watermarks that the peer has recorded for it.
+    /// Whether the reply should list the highest attestation epochs and block slot that the peer has seen the querying node sign, for each
+    /// validator.
     #[prost(bool, tag = "3")]
     pub(super) wants_watermarks: bool,
 }
 
-/// A peer's response to a `WatermarkQuery`.
+/// A peer's response to a `WatermarkQuery`. It reports any second process that runs with the querying node's identity. If requested, it
+/// also lists the highest epochs and slot that the peer has seen that node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkReply {
     /// The time of the reply, in nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) at_ns: i64,
-    /// Whether the query asked for `marks`, the highest epochs and slot that the querying node was seen to sign. If so, an empty `marks`
-    /// means that the replying peer has seen no signature.
+    /// Whether the `marks` field is filled in, which it is only if the query set `wants_watermarks`. If this is true and `marks` is empty,
+    /// the peer has seen the querying node sign no attestation or block.
     #[prost(bool, tag = "2")]
     pub(super) has_marks: bool,
     #[prost(message, repeated, tag = "3")]
@@ -44,7 +48,8 @@ pub(super) struct WatermarkReply {
     /// Another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
-    /// Since when the replying peer has been continuously recording signatures, in nanoseconds since genesis. Earlier releases omit it.
+    /// When the replying peer began its uninterrupted record of the attestations and blocks that other nodes sign, in nanoseconds since
+    /// genesis. Earlier releases omit it.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
     /// Since when the replying peer has received the querying node's messages without a gap, in nanoseconds since genesis. Earlier releases
@@ -56,7 +61,7 @@ pub(super) struct WatermarkReply {
 /// One validator's watermark: the highest attestation epochs and block slot that the peer has seen the requesting node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
-    /// The validator's group key.
+    /// The public key of the validator that these epochs and this slot belong to. This is the validator's own key, not that of a key share.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) key: Vec<u8>,
     #[prost(message, optional, tag = "2")]
@@ -65,7 +70,7 @@ pub(super) struct Mark {
     pub(super) block_slot: Option<u64>,
 }
 
-/// The highest source and target epochs of attestations.
+/// The highest source and target epochs among the attestations that the peer has seen the querying node sign for one validator.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct AttestationMark {
     #[prost(uint64, tag = "1")]

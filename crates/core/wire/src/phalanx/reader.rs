@@ -8,7 +8,7 @@ use crate::reject::Reject;
 /// The maximum number of bytes that a later protocol version may append to a status or a beacon node report.
 const EXTENSION: usize = 4096;
 
-/// A cursor that reads the fields of a fast protocol message in order, without copying.
+/// A cursor that reads the fields of a message in Phalanx's own binary encoding (docs/protocol/fast-wire.md), in order and without copying.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
     /// The message's name in errors.

@@ -16,12 +16,16 @@ use super::reader::{Reader, put_number, put_optional, put_sized};
 use crate::charon::checked_subcommittee;
 use crate::reject::Reject;
 
-/// The maximum size, in bytes, of the data that several validators' messages share in a bundle of partial signatures. Decoding copies that
-/// data for each validator, so this bounds a decoded bundle's size. The largest committee's aggregate takes 493 bytes.
+/// The maximum size, in bytes, of a signed object, such as attestation data, in a message that bundles partial signatures. The largest
+/// valid object is an aggregate attestation of 493 bytes.
+///
+/// The message holds the object once for all validators that signed it. Decoding copies it for each validator, so this limit bounds the
+/// decoded size.
 const LONGEST_OBJECT: usize = 512;
 
-/// Splits `signed` for a bundle of partial signatures. Appends the validator's own fields, such as its index, to `fields`. Returns the
-/// encoded part that other validators' messages may share, such as attestation data.
+/// Encodes `signed` in two parts, so that a bundle of several validators' partial signatures need not repeat what they have in common.
+///
+/// Returns the common part, such as attestation data. Appends the part that is specific to this validator, such as its index, to `fields`.
 pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     let slot_and_root = |slot: Slot, root: Root| [&slot.0.to_le_bytes()[..], &root.0].concat();
     match signed {
@@ -69,15 +73,16 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// A closure that rebuilds one validator's signed message from a bundle of partial signatures. It reads that validator's own fields, and
-/// adds the data that several validators share.
+/// A closure that rebuilds the message that one validator signed, from a received batch of partial signatures.
+///
+/// The closure has captured the part that the batch stores once for many validators, such as attestation data. It reads the rest, such as
+/// the validator's index, from the `Reader`.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// Decodes the shared part of a bundle of partial signatures, such as attestation data. The bundle holds this part only once for all
-/// validators that signed it.
+/// The inverse of `split`. Decodes `bytes`, the part of a signed message that several validators have in common, such as attestation data.
 ///
-/// Returns a closure to call with a `Reader` over each validator's entry in the bundle. The closure reads that validator's own fields, such
-/// as its index, and combines them with the shared part. It returns the message that the validator signed, without the signature.
+/// Returns a closure to call once per validator. It reads that validator's own fields, such as its index, and returns the whole message
+/// that the validator signed, without the signature.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));

@@ -14,7 +14,8 @@ use crate::reject::Reject;
 /// The protobuf field number of `WatermarkReply::marks`, which lists the highest epochs and slot seen for each validator.
 const MARKS: u32 = 3;
 
-/// Encodes the rollback check's query, which can ask a peer for the highest epochs and slot that it has seen this node sign.
+/// Encodes the periodic query with which this node detects an outdated slashing protection database or a second process with its keys. If
+/// `wants_watermarks` is set, the query requests the highest epochs and slot that the peer has seen this node sign.
 pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
     let query = proto::WatermarkQuery {
         instance: Some(encode_instance(query.instance)),
@@ -24,7 +25,8 @@ pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
     query.encode_to_vec()
 }
 
-/// Decodes a query.
+/// Decodes a peer's periodic query. The peer uses the reply to detect that its slashing protection database is outdated, or that a second
+/// process runs with its keys.
 ///
 /// # Errors
 /// The message is malformed, which is the peer's fault.
@@ -34,7 +36,8 @@ pub fn decode_watermark_query(bytes: &[u8]) -> Result<WatermarkQuery, Reject> {
     Ok(WatermarkQuery { instance, echo: echo_ns.map(Time), wants_watermarks })
 }
 
-/// Encodes a reply.
+/// Encodes this node's reply to a peer's `WatermarkQuery`. If the peer requested them, the reply lists the highest epochs and slot that
+/// this node has seen the peer sign.
 pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     let marks = reply.seen.iter().flatten().map(|(key, mark)| encode_mark(key, mark)).collect();
     let reply = proto::WatermarkReply {
@@ -48,8 +51,8 @@ pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     reply.encode_to_vec()
 }
 
-/// Decodes a peer's reply to the rollback check, with the highest epochs and slot that the peer has seen this node sign for each validator.
-/// The entries are counted before any memory is allocated for them.
+/// Decodes a peer's report of the highest epochs and slot that it has seen this node sign for each validator. The node uses such reports to
+/// detect that its slashing DB is outdated. To bound memory use, a report with too many entries is rejected before decoding.
 ///
 /// # Errors
 /// The message is malformed, which is the peer's fault.

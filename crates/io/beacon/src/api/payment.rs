@@ -105,8 +105,8 @@ impl TryFrom<Signed> for BlockPayment {
     }
 }
 
-/// Parses a signed bid. If fields that do not affect the payment are missing, the bid is still returned, but `signed` is `None`, because
-/// the signature covers every field.
+/// Parses a signed execution payload bid. If only fields that do not affect the payment are missing, the bid is still returned. Its
+/// `Bid::signed` field is then `None`, because verifying the signature needs every field.
 fn read_bid(signed: &serde_json::Value) -> Option<Bid> {
     let bid = Bid::deserialize(signed.get("message")?).ok()?;
     let whole = SignedExecutionPayloadBid::deserialize(signed).ok();

@@ -19,7 +19,7 @@ pub struct Validator {
     /// The validator's first active epoch. `FAR_FUTURE_EPOCH` until activation is scheduled, and `None` if the beacon node does not report
     /// it.
     pub activation_epoch: Option<Epoch>,
-    /// The validator's other fields, which no duty depends on.
+    /// Fields that no duty depends on, such as the withdrawal credentials and the effective balance.
     pub details: Details,
 }
 

@@ -19,21 +19,22 @@ pub struct Limits;
 impl Limits {
     /// The limit for small responses: genesis, sync status, version, peer count, attestation data, a sync contribution or a block root.
     pub const SMALL: usize = 4 << 10;
-    /// The limit for an aggregate attestation. In the largest slot, it has 131,072 bits, or 33 kB of JSON.
+    /// The maximum response size for an aggregate attestation, in bytes. The largest aggregate has 131,072 aggregation bits, which take
+    /// about 33 kB in JSON and so fit well within this limit.
     pub const AGGREGATE: usize = 64 << 10;
-    /// The limit for a block header.
+    /// The maximum response size for a block header, in bytes.
     pub const HEADER: usize = 16 << 10;
-    /// The limit for the chain's configuration.
+    /// The maximum size of the response that contains the chain's configuration, in bytes.
     pub(crate) const SPEC: usize = 256 << 10;
-    /// The limit for an epoch's duties.
+    /// The maximum response size for an epoch's validator duties, in bytes.
     pub const DUTIES: usize = 8 << 20;
-    /// The limit for a list of validators that were requested by id.
+    /// The maximum size of a response that lists validators requested by ID, in bytes.
     pub const VALIDATORS: usize = 16 << 20;
-    /// The limit for a block with its blobs.
+    /// The maximum size of a response that contains a block with its blobs, in bytes.
     pub const BLOCK: usize = BLOCK_BODY_MAX;
     /// The limit for an error body.
     pub const ERROR: usize = 64 << 10;
-    /// The limit for one server-sent event.
+    /// The maximum size of one server-sent event, in bytes.
     pub(crate) const EVENT: usize = 256 << 10;
     /// The limit for one event on a stream that includes attester slashings. Each of a slashing's two attestations may list all 131,072
     /// attesters of a slot.
@@ -57,8 +58,9 @@ pub(crate) struct Call {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
-    /// Whether a slow request is retried instead of cancelled. If true, a hedged copy may go to the same endpoint after `timeout`. The
-    /// original request keeps running until its response is no longer useful.
+    /// Whether a request that exceeds `timeout` is retried in parallel instead of being cancelled. If true, a second copy may go to the
+    /// same endpoint while the original keeps running. The original is cancelled at the deadline set with `Client::until`, or after one
+    /// slot if there is none.
     pub(crate) is_retried: bool,
     pub(crate) priority: Priority,
     /// The delay before a hedged request goes to the next endpoint. If `None`, it is derived from the first endpoint's usual latency.
@@ -74,7 +76,8 @@ pub(crate) struct Call {
 /// A fallback form of a request, for endpoints that cannot handle the usual form.
 #[derive(Clone, Debug)]
 pub(crate) enum PlainerForm {
-    /// The path and query of an older version of the Beacon API.
+    /// The path and query that an older version of the Beacon API defines for the same request, for beacon nodes that reject the current
+    /// form.
     OlderPath(String),
     /// Requests JSON instead of SSZ. An SSZ response depends on headers, which some gateways drop.
     JsonResponse,
@@ -110,8 +113,8 @@ impl PlainerForm {
         }
     }
 
-    /// Returns how long the client keeps trying this fallback first for an endpoint. The period starts when the usual request fails there
-    /// and the fallback works.
+    /// Returns how long this fallback stays the client's first choice for an endpoint. The period starts when the usual request fails at
+    /// that endpoint and the fallback succeeds.
     pub(crate) fn preferred_for(&self) -> Duration {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.

@@ -100,8 +100,8 @@ impl Client {
             .await
     }
 
-    /// Fetches the header of the block with this root, or returns `None` if no endpoint has it. A header that fails `is_preferred` is
-    /// returned only if no other endpoint has a better one.
+    /// Fetches the header of the block with this root, or returns `None` if no endpoint has it. A header for which `is_preferred` is false
+    /// is returned only if no endpoint has one for which it is true.
     ///
     /// # Errors
     /// An endpoint failed, and none of the others has the block.

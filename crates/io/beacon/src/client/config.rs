@@ -26,15 +26,18 @@ pub struct ClientConfig {
     pub timeout: Duration,
     /// The timeout for one endpoint to produce a block, which may include querying builders.
     pub block_timeout: Duration,
-    /// The timeout for one endpoint to accept a submission.
+    /// The timeout for one endpoint to accept a signed message or other submission.
     ///
-    /// Blocks are an exception. If an endpoint has not responded within this timeout, the block is sent a second time. The client gives up
-    /// only when this much time has passed since the end of the duty.
+    /// Publishing a block is an exception. At this timeout, the block is resent to the same endpoint, and the first request keeps running.
+    /// The client gives up only when the proposal's deadline is overdue by this much.
     pub submit_timeout: Duration,
-    /// Whether a slow query is retried instead of cancelled. If true, a hedged copy may go to the same endpoint after the timeout. The
-    /// original query keeps running for as long as its response would be useful.
+    /// Whether a query keeps running after `timeout`, instead of being cancelled. If true, it runs until its response is no longer useful,
+    /// and a second copy may be sent to the same endpoint in parallel.
     pub retries_queries: bool,
-    /// Whether a submission keeps running after its timeout, until it is no longer useful. Otherwise the timeout cancels the submission.
+    /// Whether a slow submission, such as a POST of signed attestations, is retried instead of cancelled at `submit_timeout`.
+    ///
+    /// If true, a second copy may be sent to the same endpoint while the original keeps running. The original runs until the deadline set
+    /// with `Client::until`, or for one slot if there is none.
     pub retries_submissions: bool,
     /// If an endpoint has not responded after this delay, a hedged request goes to the next one. For an endpoint that is usually fast, the
     /// delay is shorter, down to a tenth of this.

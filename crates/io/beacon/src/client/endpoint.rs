@@ -29,7 +29,7 @@ pub(crate) struct Endpoint {
     name: String,
     headers: HeaderMap,
     http: reqwest::Client,
-    /// An HTTP client that does not decompress responses, for forwarding.
+    /// An HTTP client that does not decompress responses, so that they can be proxied to the validator client unchanged.
     raw: reqwest::Client,
     pub(super) health: Mutex<Health>,
     pub(super) warnings: Mutex<Warnings>,

@@ -76,7 +76,7 @@ impl Client {
         Events(unfold(listener, |mut listener| async { Some((listener.next().await, listener)) }).boxed())
     }
 
-    /// Whether every endpoint in use has refused this topic.
+    /// Whether every beacon node in use has rejected the subscription to this event stream topic, such as `head`.
     pub(crate) fn is_refused_by_all(&self, topic: &str) -> bool {
         let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
         in_use.all(|endpoint| endpoint.logged_topics.lock().contains(topic))
@@ -167,7 +167,7 @@ impl Listener {
     }
 }
 
-/// Runs `work`, but cancels it with `Problem::Demoted` if the endpoint stops being a preferred one.
+/// Runs `work`, but cancels it with `Problem::Demoted` if the beacon node at `position` in the configured list is demoted to a last resort.
 async fn unless_demoted<T>(
     client: &Client,
     position: usize,

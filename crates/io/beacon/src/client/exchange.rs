@@ -36,16 +36,18 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether `call` keeps running after its timeout, instead of being cancelled. This requires `is_retried`, which makes the timeout
-    /// trigger a retry in parallel. The deadline for a useful response must also be later than the timeout.
+    /// Whether `call` keeps running after `call.timeout`, because a late response is still useful.
+    ///
+    /// True if `call.is_retried` is set, so that the timeout only triggers a parallel retry, and the final deadline is later than the
+    /// timeout. The final deadline is set with `Client::until`, and defaults to one slot from now.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }
 
-    /// Sends the request to one endpoint, after verifying its network, and decodes the response.
+    /// Sends the request to one endpoint, after verifying that it is on the right chain, and decodes the response with `read`.
     ///
-    /// If the request has a fallback form, the form that worked last is tried first. The other is tried after a failure, because the beacon
-    /// node may have been updated.
+    /// Some requests have a second form (`call.plainer_form`), such as an older API path or JSON instead of SSZ. The form that last worked
+    /// at this endpoint is tried first. If it fails, the other may be tried, because the beacon node may have been updated.
     pub(crate) async fn exchange<T>(
         &self,
         endpoint: &Endpoint,
@@ -116,8 +118,9 @@ impl Client {
         timeout(limit, self.send(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 
-    /// Verifies the endpoint's network, and sends the request. The future is boxed because it is large, and its callers would hold several
-    /// copies.
+    /// Verifies that the endpoint is on the cluster's chain, and sends the request.
+    ///
+    /// The inner future is large. It is boxed because each caller's future would otherwise embed it several times.
     async fn send(&self, endpoint: &Endpoint, call: &Call) -> Result<ApiResponse, Problem> {
         Box::pin(async {
             endpoint.verify(&self.inner).await?;

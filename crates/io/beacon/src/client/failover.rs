@@ -41,7 +41,8 @@ impl Client {
         Client { source: Some(Arc::default()), ..self.clone() }
     }
 
-    /// Returns the position of the first endpoint whose response was used since [`noting_source`](Client::noting_source) was called.
+    /// Returns which endpoint served this client's first successful query since [`noting_source`](Client::noting_source), as an index into
+    /// the configured list. Returns `None` if nothing has been recorded.
     pub fn source(&self) -> Option<u8> {
         self.source.as_ref()?.get().map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
     }
@@ -61,8 +62,10 @@ impl Client {
         self.finish_request(outcome, &call, started)
     }
 
-    /// Queries all preferred endpoints at once, and returns the response that `worth` scores highest. After the first valid response, the
-    /// others have only the grace period to arrive.
+    /// Queries the endpoints in parallel, and returns the response that `worth` scores highest. After the first valid response, it waits at
+    /// most `ClientConfig::grace` for the rest.
+    ///
+    /// Last-resort endpoints (`Ranking::reserve`) are queried only if the others fail or are overdue.
     ///
     /// # Errors
     /// [`Error::Failed`] with the problem of each queried endpoint.
@@ -232,10 +235,10 @@ impl Client {
         result
     }
 
-    /// Whether the endpoint can be assumed to be synced, without requesting its sync status.
+    /// Whether the endpoint can be assumed to be synced, without requesting its sync status now. Both of these must hold:
     ///
-    /// Its state must be `State::Healthy`, which means that it is not known to be failing or behind. Its sync status must also be polled
-    /// regularly, unless it is the first configured endpoint.
+    /// - It is not known to be failing or behind.
+    /// - Its sync status is polled in the background, or it is the primary (first configured) endpoint.
     fn is_known_in_sync(&self, endpoint: &Endpoint) -> bool {
         let is_polled = self.is_watched() && !self.is_idle(endpoint.position);
         endpoint.state() == State::Healthy && (is_polled || endpoint.position == 0)

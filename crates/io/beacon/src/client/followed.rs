@@ -16,14 +16,17 @@ use super::events::EventItem;
 use super::ranking::Order;
 use crate::api::HeadEvent;
 
-/// The number of head events that are kept per endpoint while the caller chooses a head. Also the capacity of a validator client's event
-/// queue.
+/// How many recent head events are kept for each beacon node. They are buffered because the cluster node first has to choose which head to
+/// forward to its validator clients.
+///
+/// Also used as the capacity of each validator client's event queue.
 const KEPT_EVENTS: usize = 32;
 
 /// A head block's root, and whether the block is optimistic.
 type Head = (Root, bool);
 
-/// The recent head events of all endpoints, and the head that is being followed.
+/// The recent head events of all endpoints, and the head block that was chosen from them with `Client::follow_head`. Validator clients get
+/// events only for that block.
 pub(crate) struct Heads {
     /// Each endpoint's recent head events, newest first.
     announced: Vec<VecDeque<Announcement>>,
@@ -41,11 +44,11 @@ struct Announcement {
 /// The chain head that is currently forwarded to validator clients.
 struct Followed {
     head: Head,
-    /// The position of the beacon node whose head event was chosen.
+    /// The beacon node whose head event was chosen for forwarding to validator clients, as an index into the configured list.
     source: usize,
     since: Instant,
-    /// Maps each event topic to the last event about `head` that was forwarded to validator clients: the position of the endpoint that sent
-    /// it, and its data.
+    /// For each event topic, the last event about this head block that was forwarded to validator clients. Each value holds the index of
+    /// the beacon node that sent the event, and the event's data.
     sent: BTreeMap<String, (usize, String)>,
 }
 
@@ -65,11 +68,14 @@ impl Heads {
 }
 
 impl Followed {
-    /// Forwards `event` to validator clients if it is about the chosen head, and no event with its topic has been forwarded for that head
-    /// yet. The event may come from any endpoint, because the one that supplied the head may not support the topic.
+    /// Forwards `event` to validator clients if it is about the head that this node follows, and no event with its topic has been forwarded
+    /// for that head yet. It may come from any endpoint, because the one that supplied the head may not support the topic.
     ///
-    /// With `may_update`, also forwards an event whose data differs from the one already forwarded. From Gloas on, a head is announced
-    /// again with its payload. Such an update must come from the endpoint that supplied the head or the forwarded event.
+    /// `may_update` also allows a repeat for the same topic, since from Gloas on a head is announced again when its payload arrives. A
+    /// repeat is forwarded only if both of these hold:
+    ///
+    /// - Its data has changed.
+    /// - It comes from the endpoint that supplied the head or the previous event.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -99,8 +105,8 @@ impl Client {
         announced[position].truncate(KEPT_EVENTS);
     }
 
-    /// Makes `block`, which the endpoint at position `source` has announced, the chain head that this node uses. Validator clients get head
-    /// events only for that block, including the events that have already arrived.
+    /// Makes `block`, which the endpoint at position `source` has announced, the chain head that this node uses. From now on, validator
+    /// clients get head events only for that block. Events for it that arrived before this call are forwarded now.
     pub fn follow_head(&self, source: usize, block: Root, is_optimistic: bool) {
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
         let head = (block, is_optimistic);
@@ -111,8 +117,8 @@ impl Client {
         }
     }
 
-    /// Subscribes to future events with these topics, but only for the heads chosen with `follow_head`. A slow reader loses the oldest
-    /// events.
+    /// Subscribes to future head events with these topics. Endpoints may disagree on the head, so the stream has events only for the blocks
+    /// that this node adopts by calling `follow_head`. A slow reader loses the oldest events.
     pub(crate) fn followed_heads(&self, topics: Vec<String>) -> BoxStream<'static, EventItem> {
         let events = self.inner.heads.lock().listeners.subscribe();
         let next = |(mut events, topics): (broadcast::Receiver<(String, String)>, Vec<String>)| async move {
@@ -134,10 +140,10 @@ impl Client {
         self.inner.heads.lock().is_followed_at(position) == Some(false)
     }
 
-    /// Whether the endpoint is responsive and has the head that this node follows.
+    /// Whether the endpoint is responsive, and its latest head is the block last passed to `follow_head`.
     ///
-    /// Returns false for every endpoint once that head was chosen a slot or more ago. By then, an endpoint whose events are not arriving
-    /// may have a newer head.
+    /// Returns false for every endpoint if that call was a slot or more ago. The block may be stale by then, so having it no longer shows
+    /// that an endpoint is up to date.
     pub(super) fn has_head(&self, endpoint: &Endpoint) -> bool {
         let slot = self.slot_duration();
         let is_silent = endpoint.is_silent();
@@ -146,8 +152,8 @@ impl Client {
         is_fresh && !is_silent && heads.is_followed_at(endpoint.position) == Some(true)
     }
 
-    /// Returns the order in which to query the endpoints. Those that have this node's current head block come first, even if they are
-    /// normally used only as a last resort.
+    /// Returns the order in which to query the endpoints. Those whose head is the block last passed to `follow_head` come first. That
+    /// includes endpoints in `Ranking::reserve`, which are otherwise queried only after the others have failed.
     pub(super) fn order_by_head(&self) -> Order {
         let Order { mut preferred, reserve } = self.order();
         let (with_head, reserve): (Vec<_>, Vec<_>) =

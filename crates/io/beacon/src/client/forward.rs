@@ -16,7 +16,7 @@ use super::endpoint::{Endpoint, leaves_base_path};
 use super::transport::transport_problem;
 use crate::error::{EndpointFailure, Error, Problem};
 
-/// A stream of bytes.
+/// The body of a forwarded HTTP message, streamed in chunks.
 pub(crate) type ByteStream = BoxStream<'static, io::Result<Bytes>>;
 
 /// The body of a forwarded request.

@@ -29,7 +29,8 @@ const BUILDERS_BYTES: usize = 1 << 20;
 /// treats both alike.
 const UNKNOWN_ROUTE: &str = "/eth/v1/validator/unknown_route/proposer_preferences";
 
-/// How an endpoint responded when a route was probed with an empty list.
+/// How a beacon node responded to a test of whether it supports a Gloas API route. The test posts an empty JSON list, which has no side
+/// effects.
 enum Probed {
     Accepted,
     Rejected,

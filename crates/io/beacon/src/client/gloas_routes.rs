@@ -19,7 +19,8 @@ const ROUTES: [&str; 4] = [
     "/eth/v1/beacon/pool/payload_attestations",
 ];
 
-/// The name of the requests that only probe a route.
+/// The `Call::name` of probes: requests that post an empty list, only to test whether a beacon node supports a Gloas API route. The name
+/// tells them apart from real submissions.
 pub(super) const PROBE: &str = "gloas_routes";
 
 /// Tracks whether an endpoint supports each Gloas route, based on its responses.
@@ -30,7 +31,7 @@ pub(super) struct GloasRoutes(Mutex<BTreeMap<&'static str, Evidence>>);
 enum Evidence {
     /// The latest request showed that the route does not exist.
     Missing,
-    /// The endpoint has accepted a real message, not just a probe, on this route.
+    /// The beacon node has accepted a real submission, such as a block, on this API route. Accepting an empty test request does not count.
     Accepted,
 }
 

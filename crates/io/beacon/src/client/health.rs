@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use crate::error::Problem;
 
-/// An endpoint's health. It only affects the order among endpoints of equal rank.
+/// A beacon node's health, as shown by recent requests. It decides the query order within `Ranking::preferred` and within
+/// `Ranking::reserve`, but does not itself move an endpoint between those lists.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     /// Why the endpoint's last request failed, if the endpoint was at fault.
     failure: Option<Problem>,
-    /// The problem that the endpoint's latest sync status reported, if any.
+    /// Why the beacon node is not keeping up with the chain, according to its latest sync status: for example, it is syncing or its
+    /// execution client is offline. `None` if it is not known to be behind.
     pub(crate) behind: Option<Problem>,
     /// The endpoint's latest problem and when it occurred, kept even if the endpoint has responded since.
     latest: Option<(Instant, Problem)>,
@@ -52,8 +54,10 @@ impl Health {
         self.last_response_at.is_some_and(|at| at > moment)
     }
 
-    /// Records that a request has exceeded `timeout` and is still running. Unlike a request that fails with a timeout, this is not taken as
-    /// a sign that the beacon node restarted. Otherwise a slow endpoint would be sent all subscriptions again.
+    /// Records that a request has exceeded `timeout` and is still running.
+    ///
+    /// Unlike a request that fails with a timeout, this is not taken as a sign that the beacon node restarted. A restart makes this node
+    /// resend all its subnet subscriptions, which a beacon node that is only slow does not need.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
         if !self.has_responded_since(started) {

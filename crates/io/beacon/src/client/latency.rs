@@ -20,11 +20,11 @@ impl Latencies {
         samples.truncate(SAMPLES);
     }
 
-    /// Returns how long to wait before sending a hedged copy of the request to another endpoint. This is the 95th percentile latency,
-    /// clamped between a tenth of `longest` and `longest`.
+    /// Returns how long to wait for this endpoint before also sending the request to another one. This is the endpoint's 95th percentile
+    /// latency for that kind of request, clamped between a tenth of `longest` and `longest`.
     ///
-    /// `is_heavy` marks requests that are expensive to serve. If their percentile exceeds `longest`, the delay is 1.5 times the percentile.
-    /// Clamping it would send such a request to two endpoints every time.
+    /// If the request is expensive to serve (`is_heavy`) and that latency exceeds `longest`, the delay is 1.5 times the latency instead.
+    /// Otherwise such a slow request would go to two endpoints every time.
     pub(crate) fn hedge_delay(&self, request: &str, is_heavy: bool, longest: Duration) -> Duration {
         let Some(samples) = self.raced.get(request) else { return longest };
         let mut sorted: Vec<Duration> = samples.iter().copied().collect();

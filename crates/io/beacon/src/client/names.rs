@@ -23,7 +23,7 @@ pub struct ClientName {
     /// The client's name, such as `Prysm`. From the v1 route, it is the whole version string, such as `teku/v25.12.0/linux-x86_64`.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub name: String,
-    /// The client's two-letter Engine API code. The v1 route does not report one.
+    /// The client's two-letter Engine API code. `None` if the beacon node reports no code, as with `/eth/v1/node/version`.
     #[serde(default)]
     pub code: Option<String>,
 }

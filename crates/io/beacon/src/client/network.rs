@@ -28,8 +28,8 @@ impl Client {
         }
     }
 
-    /// Fetches the chain configuration of each endpoint in use, and returns the results in the configured order. Spare (rate-limited
-    /// backup) endpoints come last in that order, and are left out while they are idle.
+    /// Fetches the chain configuration of each endpoint in use, and returns the results in the configured order. Spare endpoints, which are
+    /// rate-limited backups, are included only while the client needs them. They come last.
     ///
     /// A configuration that differs from the cluster's chain is returned too, but its endpoint is not used until it matches again.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
@@ -84,8 +84,8 @@ impl Client {
         reported
     }
 
-    /// Fails if the endpoint has turned out to follow a different chain. Event streams need this, because they are otherwise checked only
-    /// when they open.
+    /// Fails if the endpoint has turned out to follow a different chain. An open event stream must call this, because its endpoint may have
+    /// changed chains since the stream was opened.
     pub(super) async fn require_same_chain(&self, endpoint: &Endpoint) -> Result<(), Problem> {
         if endpoint.state() != State::WrongNetwork {
             return Ok(());

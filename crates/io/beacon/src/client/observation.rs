@@ -27,7 +27,8 @@ pub(super) const QUEUE_BYTES: usize = 128 << 20;
 pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Client {
-    /// Fetches the contents of the block at this slot. `None` does not prove that the slot is empty; use [`Client::contents_at`] for that.
+    /// Fetches the contents of the block at this slot. `None` means only that the queried beacon node has no such block, which may be
+    /// because it is behind. To confirm that the slot is empty, use [`Client::contents_at`].
     ///
     /// # Errors
     /// Fails if the request to the healthiest endpoint fails.
@@ -51,8 +52,11 @@ impl Client {
         }
     }
 
-    /// Fetches the payment details of the block with this root or slot. `None` does not prove that there is no such block;
-    /// [`Client::payment_at`] is more conclusive.
+    /// Fetches the block with this root or slot, and returns the parts that show how its proposer is paid: the execution payload or the
+    /// bid.
+    ///
+    /// `None` means only that the queried beacon node has no such block. [`Client::payment_at`] also checks whether the slot is really
+    /// empty.
     ///
     /// # Errors
     /// Fails if the request to the healthiest endpoint fails.

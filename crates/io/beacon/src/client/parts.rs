@@ -10,8 +10,8 @@ use super::endpoint::Endpoint;
 use crate::api::{IndexedFailure, MediaType};
 use crate::error::{Error, Problem};
 
-/// Bodies above this size are split without first being tried whole, because some proxies close the connection instead of responding. This
-/// is half of nginx's default limit.
+/// A request body with a JSON list larger than this many bytes is always split into several requests. Waiting for a "too large" error would
+/// not work, because some proxies just close the connection. The value is half of nginx's default limit.
 const PART_BYTES: usize = 512 << 10;
 
 impl Client {

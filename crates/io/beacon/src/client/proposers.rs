@@ -16,12 +16,13 @@ use crate::error::{EndpointFailure, Error, Problem};
 /// Whether an endpoint's rejection of a submission counts against its health, is only logged, or is ignored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rejection {
-    /// The rejection counts against the endpoint's health.
+    /// The rejection counts against the endpoint's health. Used for submissions that every beacon node should accept, such as fee
+    /// recipients.
     Fault,
-    /// A healthy beacon node may reject this submission, as with builder registrations. The rejection is logged, but does not affect the
-    /// endpoint's health.
+    /// Even a working beacon node may reject this kind of request. For example, one without builders rejects validator registrations. The
+    /// rejection is logged, but does not mark the beacon node as unhealthy.
     Excused,
-    /// Not every beacon node supports this kind of submission, so a rejection is ignored.
+    /// The rejection is ignored, because not every beacon node supports the request. Used for `prepare_beacon_proposer` from Gloas on.
     Expected,
 }
 

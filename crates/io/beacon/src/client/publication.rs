@@ -29,7 +29,8 @@ use crate::error::{Error, Problem};
 
 /// The interval for polling whether an endpoint has a block or a payload.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long another node of the cluster may take to publish a payload.
+/// How long a node that lacks a Gloas payload's blobs waits for the cluster node that has them to publish the payload. After that, it
+/// submits the payload without blobs.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
 const IMPORT: Duration = Duration::from_secs(1);
@@ -69,10 +70,10 @@ struct Publication {
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty. No request starts after this time.
     until: Instant,
-    /// Cancelled once the block has reached a preferred endpoint that has the chain head, or any preferred endpoint if none has the head.
-    /// See `authoritative_endpoints`.
+    /// Fires once the publication has succeeded, which is when a preferred endpoint with the chain head has the block or payload. If no
+    /// preferred endpoint has the head, any preferred endpoint counts.
     done: CancellationToken,
-    /// Cancelled when any endpoint has the block.
+    /// Signals partial success: cancelled as soon as any beacon node has accepted the block or payload, or turns out to have it already.
     taken: CancellationToken,
 }
 
@@ -95,11 +96,11 @@ impl Client {
         *requested = RequestedValidation { slot, level: of_others.max(level) };
     }
 
-    /// Returns a clone of this client that calls `observer` with each endpoint's position and its result for a published block or payload.
-    /// A call can come after the submission has returned.
+    /// Returns a clone of this client that calls `observer` with each endpoint's result when it publishes a block or payload. The first
+    /// argument is the endpoint's index in the configured list. A call can come after the submission has returned.
     ///
-    /// Other nodes of the cluster publish the same block. So an error that may just mean "already published" is not reported. An error that
-    /// clearly shows a fault is reported, even if the block reached the endpoint by another route.
+    /// An error is reported only if it shows a fault at the endpoint. One that may just mean "already published" is not, because other
+    /// cluster nodes publish the same block.
     pub fn observing_publications(
         &self,
         observer: impl Fn(usize, Result<(), &Problem>) + Send + Sync + 'static,
@@ -107,20 +108,21 @@ impl Client {
         Client { publication_observer: Some(Arc::new(observer)), ..self.clone() }
     }
 
-    /// Submits a signed block to all endpoints, in SSZ, or in JSON to those that do not accept SSZ. No request starts
-    /// after `until`; one in progress may then take as long as other submissions.
+    /// Submits a signed block to all endpoints, in SSZ, or in JSON to those that do not accept SSZ. No request starts after `until`, but
+    /// one in progress may run for another `ClientConfig::submit_timeout`.
     ///
-    /// If an endpoint already has the block from another node of the cluster, this counts as success, whatever the
-    /// error says.
+    /// If an endpoint already has the block from another node of the cluster, this counts as success, whatever error it returns.
     ///
     /// # Errors
-    /// When no endpoint accepts or has the block by then.
+    /// No endpoint has accepted the block, or is found to have it, when the last request ends.
     pub async fn submit_block(&self, block: &SignedProposal, until: Instant) -> Result<(), Error> {
         self.publish(self.block(block, until)).await
     }
 
-    /// Submits the signed payload of a Gloas block, in the same way as [`Client::submit_block`], once a beacon node has the block. If the
-    /// payload comes without its blobs, this first waits briefly for the cluster node that has them to publish it.
+    /// Submits the signed payload of a Gloas block, in the same way as [`Client::submit_block`], once a beacon node has the block.
+    ///
+    /// If `payload` does not include its blobs, this first waits briefly for another cluster node, which has the blobs, to publish the
+    /// payload. If the payload does not appear, it is submitted without them.
     ///
     /// # Errors
     /// Fails if no endpoint accepts or has the payload by `until`.
@@ -221,11 +223,11 @@ impl Client {
 
     /// Publishes to one endpoint, retrying until it has the block or the duty is over.
     ///
-    /// Retries also stop once another endpoint has the block. But if this endpoint is authoritative, reachable and on the right chain, they
-    /// stop only once another authoritative endpoint has it.
+    /// `is_authoritative` says whether this endpoint is one of those that decide if the publication has succeeded (see
+    /// `authoritative_endpoints`). Retries also stop early in these cases:
     ///
-    /// An endpoint is authoritative if it is in `Ranking::preferred` and has the chain head. If no preferred endpoint has the head, all of
-    /// them are authoritative.
+    /// - This endpoint is authoritative, and another authoritative endpoint has the block.
+    /// - This endpoint is not authoritative, is unreachable or is on the wrong chain, and any other endpoint has the block.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
@@ -292,11 +294,11 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports the result for an endpoint that now has the block to the callback from `observing_publications`.
+    /// Reports an endpoint's result to the callback from `observing_publications`, once that endpoint has the block.
     ///
-    /// If the endpoint accepted the request, reports a success. Otherwise the request failed, but the endpoint got the block anyway, for
-    /// example from gossip. The block is then known to be valid, so an error can be the endpoint's fault. Reports the last error if it
-    /// counts as a failure, or else `lasting_problem`, an error that the endpoint kept returning earlier.
+    /// An accepted request is reported as a success. If the request failed but the block arrived anyway, for example by gossip, an error is
+    /// reported only if it shows a faulty endpoint. The last attempt's error is checked first. The fallback is `lasting_problem`: an
+    /// earlier attempt's error that lasted too long to be explained by a block import.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -432,7 +434,8 @@ impl Client {
         true
     }
 
-    /// Whether any preferred endpoint has the block or payload. Callers poll, so this waits at most one poll interval for a slow endpoint.
+    /// Whether any endpoint, other than the last-resort ones, has the block or payload. Waits at most `POLL_INTERVAL` for a slow endpoint,
+    /// because callers repeat this check at that interval.
     async fn any_has(&self, published: Published) -> bool {
         let preferred = self.order().preferred;
         let timeout = |responses: &[Option<bool>]| {
@@ -495,8 +498,8 @@ impl Publication {
         }
     }
 
-    /// Whether `problem` shows a faulty endpoint if it lasts longer than a block import. A brief error may just mean that the endpoint is
-    /// importing the same block, published by another node of the cluster.
+    /// Whether `problem` should be blamed on the endpoint if it still occurs after the time allowed for a block import. Before then, the
+    /// endpoint may just be busy importing the same block from another cluster node.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

@@ -13,13 +13,14 @@ use super::health::State;
 pub struct Ranking {
     /// The endpoints that are normally queried.
     pub preferred: Vec<usize>,
-    /// The last-resort endpoints. They are queried only after all preferred ones have failed through their own fault. Not having the
-    /// requested data is not a fault.
+    /// The last-resort endpoints. They are queried only if all preferred endpoints fail or time out. A response that says that the
+    /// requested data was not found does not count as a failure, so it does not trigger this fallback.
     pub reserve: Vec<usize>,
-    /// The last-resort endpoints (see `reserve`) that are on the other side of a chain split. They still get submissions. Queries skip
-    /// them, unless the caller picks that endpoint explicitly.
+    /// The endpoints that are on a different fork from this node's other beacon nodes. Each is also listed in `reserve`. They still get
+    /// submissions, but no queries unless the caller selects one with `Client::at`.
     pub contradicted: Vec<usize>,
-    /// Whether the spare endpoints are in use like the others, instead of being idle.
+    /// Whether too few regular endpoints are healthy, so that the spares must be used too. Spares are rate-limited backup endpoints, and
+    /// stay idle while this is false.
     pub needs_spares: bool,
 }
 
@@ -45,7 +46,8 @@ pub(super) fn first_spare(config: &ClientConfig) -> usize {
     config.endpoints.len().saturating_sub(config.spares).max(1)
 }
 
-/// The endpoints to try for one request, in order. There is always at least one preferred endpoint.
+/// The beacon nodes to try for one request, in order: first those in `preferred`, and then the last-resort ones in `reserve`.
+/// `Client::order` always returns at least one preferred beacon node.
 pub(super) struct Order {
     pub(super) preferred: Vec<Arc<Endpoint>>,
     pub(super) reserve: Vec<Arc<Endpoint>>,
@@ -58,8 +60,9 @@ impl Client {
         Client { only: Some(position), ..self.clone() }
     }
 
-    /// Sets the order in which endpoints are queried. `ranking.preferred` must not be empty, and together with `ranking.reserve` it must
-    /// list each endpoint exactly once. Otherwise the ranking is ignored.
+    /// Sets the order in which endpoints are queried: first `ranking.preferred`, then `ranking.reserve` if those all fail.
+    ///
+    /// The ranking is ignored unless `preferred` is non-empty, and the two lists together contain each endpoint exactly once.
     pub fn rank(&self, ranking: Ranking) {
         let mut named = [ranking.preferred.as_slice(), &ranking.reserve].concat();
         named.sort_unstable();
@@ -72,8 +75,8 @@ impl Client {
         }
     }
 
-    /// Makes the client verify the chain of each unused spare endpoint again before its next request. A spare gets no requests while the
-    /// other endpoints work, so nothing else would reveal that it has missed a fork.
+    /// Makes the client check the chain configuration of each idle spare (a rate-limited backup endpoint) again before next using it. A
+    /// spare gets no requests while the other endpoints work, so nothing else would reveal that it was not upgraded for a hard fork.
     pub fn recheck_idle_spares(&self) {
         let idle = self.inner.endpoints.iter().filter(|endpoint| self.is_idle(endpoint.position));
         for spare in idle {
@@ -140,20 +143,21 @@ impl Client {
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
     }
 
-    /// Returns the positions of the endpoints that decide whether a publication has succeeded. These are the endpoints in
-    /// `Ranking::preferred` that have the chain head, or all of them if none has it. An endpoint without the head may accept a block that
-    /// it cannot verify.
+    /// Returns the positions of the endpoints whose responses decide whether a block or a payload was published successfully.
+    ///
+    /// These are the endpoints in `Ranking::preferred`, except those known to lack this node's head block. Such an endpoint may accept a
+    /// block without being able to verify it. If every preferred endpoint lacks the head, none is left out.
     pub(super) fn authoritative_endpoints(&self) -> Vec<usize> {
         let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
         let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));
         if current.is_empty() { behind } else { current }
     }
 
-    /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint.
+    /// Updates the gauge that shows whether a fallback is used instead of the first configured endpoint. It is 1 if there are several
+    /// endpoints and the first is unhealthy or is not ranked as preferred. Otherwise it is 0.
     ///
-    /// The metric is set while the first endpoint is not in `Ranking::preferred`. If the caller polls the endpoints itself (see
-    /// `set_watched`), only the ranking counts, so one failed request does not trigger alerts on the metric. Otherwise the metric is also
-    /// set while the first endpoint is unhealthy.
+    /// If the application monitors and ranks the endpoints itself (see `set_watched`), only the ranking counts. A single failed request
+    /// then does not trigger alerts on the gauge.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

@@ -29,7 +29,7 @@ pub(crate) fn media_type(response: &ApiResponse) -> Option<MediaType> {
     }
 }
 
-/// A header as text.
+/// Returns the value of the response's HTTP header `name`, or `None` if the header is missing or is not visible ASCII.
 pub(crate) fn header<'a>(response: &'a ApiResponse, name: &str) -> Option<&'a str> {
     response.headers.get(name).and_then(|value| value.to_str().ok())
 }
@@ -43,12 +43,13 @@ pub(crate) fn fork(name: &str) -> Result<Fork, Problem> {
     name.parse().map_err(|error: UnknownFork| Problem::UnsupportedFork(error.to_string()))
 }
 
-/// Converts the error for a known fork with unsupported containers into a `Problem`.
+/// Converts `error` into `Problem::UnsupportedFork`. Use this if the response names a fork that this release recognises, but whose data
+/// types it cannot handle for this request.
 pub(crate) fn unsupported(error: UnsupportedFork) -> Problem {
     Problem::UnsupportedFork(error.to_string())
 }
 
-/// Returns the problem for a response with an invalid part.
+/// Wraps an error from decoding or validating a beacon node's response in `Problem::Malformed`.
 pub(crate) fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::Malformed(error.to_string())
 }

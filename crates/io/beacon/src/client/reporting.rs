@@ -1,8 +1,7 @@
-//! Records the results of requests, and decides which of them to log.
+//! Records the results of beacon node requests, and decides which failures to log as warnings.
 //!
-//! A running node monitors its beacon nodes and logs every change in their health itself. This client then warns only about what those logs
-//! do not explain: a kind of submission that a healthy endpoint keeps rejecting. If nothing monitors the beacon nodes, the client warns
-//! once about each kind of problem.
+//! In a running Phalanx node, a separate monitor logs every change in a beacon node's health. To avoid duplicates, `Client` then warns only
+//! if a healthy beacon node keeps rejecting one kind of submission. Without that monitor, `Client` warns once about each kind of problem.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -16,12 +15,13 @@ use crate::error::Problem;
 /// sooner, and the delay avoids a duplicate warning.
 const REPORTED_WITHIN_SLOTS: u32 = 3;
 
-/// For how many slots an endpoint's last problem can still be reported as the cause of a change in its health.
+/// For how many slots `Client::problem_at` still returns an endpoint's last error. Callers use that error to explain why the endpoint is
+/// unhealthy.
 const RECENT_SLOTS: u32 = 4;
 
 impl Client {
-    /// Tells this client that the caller monitors the endpoints from now on. The caller must poll them with [`Client::syncing_at`] and log
-    /// changes in their health.
+    /// Tells this client that the caller monitors the endpoints from now on, so the client stops logging changes in their health. The
+    /// caller must poll them with [`Client::syncing_at`], and log those changes itself.
     pub fn set_watched(&self) {
         self.inner.is_watched.store(true, Ordering::Relaxed);
         self.show_use_of_first();
@@ -31,7 +31,8 @@ impl Client {
         self.inner.is_watched.load(Ordering::Relaxed)
     }
 
-    /// Records whether the caller has logged the endpoint as unhealthy. While it has, the endpoint's failures cause no warnings.
+    /// Marks the endpoint at `position` as unhealthy, or clears the mark. This client logs no warnings for a marked endpoint's failures,
+    /// because the caller has already logged that it is unhealthy.
     pub fn set_unwell(&self, position: usize, is_unwell: bool) {
         self.inner.endpoints[position].warnings.lock().is_unwell = is_unwell;
     }
@@ -52,8 +53,8 @@ impl Client {
     /// Records whether a kind of request failed at an endpoint, and returns whether to log a warning. There is at most one warning until
     /// the next success.
     ///
-    /// If there are several endpoints and `set_watched` was called, the warning is delayed by `REPORTED_WITHIN_SLOTS` slots. This gives the
-    /// monitoring code time to log the endpoint as unhealthy, which would explain the failure.
+    /// If there are several endpoints and a health monitor polls them, the warning comes only after a few slots of failures. The monitor
+    /// normally reports the endpoint sooner, so the delay avoids a duplicate warning.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
         let timeout = if self.is_watched() && self.has_several() {
             REPORTED_WITHIN_SLOTS * self.slot_duration()
@@ -115,8 +116,8 @@ impl Client {
 
     /// Records a finished request in the metrics.
     ///
-    /// A failed request that was pinned to one endpoint is skipped entirely, including its latency, if another endpoint is healthy. The
-    /// error metric is meant for requests that no endpoint can serve.
+    /// The error metric is meant for requests that no endpoint can serve. So a failed request is not recorded if this client is restricted
+    /// to one endpoint (`Client::at`) and another endpoint is healthy. Its latency is not recorded either.
     pub(super) fn count_finished(&self, request: &'static str, started: Instant, has_failed: bool) {
         let works = |position: usize| {
             self.only.is_some_and(|only| only != position)

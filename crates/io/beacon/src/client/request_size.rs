@@ -10,7 +10,7 @@ use crate::error::Problem;
 /// The size of the test request: ten blobs. It exceeds the common 1 MiB proxy limit, but occupies a slow uplink only briefly.
 const TEST_BYTES: usize = 10 * (128 << 10);
 
-/// The timeout for the test request.
+/// The timeout for the padded request that tests whether a beacon node accepts large request bodies.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {

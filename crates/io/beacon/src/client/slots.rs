@@ -35,7 +35,8 @@ impl Client {
         self.outcome(slot, self.contents_if_shown(slot).await).await
     }
 
-    /// Fetches the payment details of the slot's block.
+    /// Fetches the proposer of the slot's block, and the fields that show where the block's fees go. These come from the execution payload
+    /// or, from Gloas on, from the bid.
     pub async fn payment_at(&self, slot: Slot) -> AtSlot<BlockPayment> {
         self.outcome(slot, self.payment_if_shown(slot).await).await
     }

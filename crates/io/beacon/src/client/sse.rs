@@ -79,7 +79,7 @@ pub(crate) fn read(pieces: &[&[u8]]) -> Result<VecDeque<Event>, TooLarge> {
     pieces.iter().try_for_each(|piece| parser.push(piece, &mut events)).map(|()| events)
 }
 
-/// Encodes an event.
+/// Formats an event with this name and data as text for a server-sent events (SSE) stream.
 pub(crate) fn encode(name: &str, data: &str) -> String {
     let mut text = format!("event: {name}\n");
     for line in data.split('\n') {

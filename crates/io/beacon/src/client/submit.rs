@@ -1,10 +1,11 @@
 //! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
 //! separately to each item of a list.
 //!
-//! A submission that depends on the head normally needs a success from an *authoritative* endpoint: one that is in `Ranking::preferred` and
-//! has the head (`Client::authoritative_endpoints`). If those all fail, the submission fails, since a retry may still reach them. Another
-//! endpoint's success counts only if a retry is unlikely to help: every authoritative endpoint is unreachable, or one of them rejected the
-//! content.
+//! If a submission depends on the chain head, that success must normally come from an *authoritative* endpoint: one that has the head and
+//! is not a last resort (`Client::authoritative_endpoints`). If those all fail, the submission fails, so that the caller retries it.
+//!
+//! A retry is unlikely to help if every authoritative endpoint is unreachable, or if one of them rejected the content. In those two cases,
+//! a success at any other endpoint is enough.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,10 +40,11 @@ impl Client {
         self.submit_each(request, authoritative, submit).await
     }
 
-    /// Runs `submit` for all endpoints in parallel. Returns as soon as one of the endpoints at the positions in `authoritative` succeeds.
+    /// Runs `submit` for all endpoints in parallel. `authoritative` lists the positions of the endpoints that decide the result: this
+    /// returns `Ok` as soon as one of them succeeds.
     ///
-    /// If every authoritative endpoint fails, this normally fails too, since a retry may still reach them. Another endpoint's success
-    /// counts only if a retry is unlikely to help: every authoritative endpoint is unreachable, or one of them rejected the content.
+    /// If they all fail, this normally fails too, so that the caller retries. But a retry is unlikely to help if they are all unreachable,
+    /// or if one of them rejected the content. In those two cases, a success at any other endpoint is enough.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,

@@ -12,7 +12,8 @@ use super::read;
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// Fetches this subcommittee's contribution for `block` from the preferred endpoints, and returns the most valuable one.
+    /// Fetches this subcommittee's contribution for `block` from the beacon nodes in parallel, and returns the one that `worth` scores
+    /// highest. Last-resort beacon nodes are queried only if the others fail or are overdue.
     ///
     /// # Errors
     /// Fails if no endpoint has such a contribution. An endpoint without matching sync committee messages returns 404, but may receive some

@@ -166,7 +166,8 @@ fn is_unknown_route(problem: &Problem) -> bool {
     matches!(problem, Problem::Status { code: 404 | 405, .. })
 }
 
-/// Whether the rejection may come from a proxy that allows only GET requests.
+/// Whether the POST request for validators may have been rejected by a proxy that allows only GET. If so, the query is worth retrying with
+/// GET.
 fn may_concern_method(error: &Error) -> bool {
     let refuses = |failure: &EndpointFailure| {
         matches!(failure.problem, Problem::Status { code: 400 | 403 | 415 | 501, .. })

@@ -51,8 +51,11 @@ pub(crate) async fn sync_committee_selections<B: Backend>(
     Ok(Json(Data { data }))
 }
 
-/// `POST /eth/v1/validator/is_aggregator`: an early API proposal with the same purpose as the selection routes. Once the proofs are
-/// combined, it responds with one boolean per item, without an envelope.
+/// `POST /eth/v1/validator/is_aggregator`: tells a validator client which of its validators are aggregators. The route was an early
+/// proposal for the Beacon API, with the same purpose as `beacon_committee_selections`.
+///
+/// Waits until the cluster has combined the partial selection proofs. The response is a JSON array with one boolean per request item,
+/// without a `data` wrapper.
 pub(crate) async fn is_aggregator<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

@@ -19,7 +19,8 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    /// An error with this status.
+    /// Creates an error with this HTTP status. `reason` is a one-word label for logs and metrics, and `message` is the explanation that the
+    /// validator client receives.
     pub fn new(status: u16, reason: &'static str, message: impl Into<String>) -> ApiError {
         ApiError { status, reason, message: message.into() }
     }

@@ -42,10 +42,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// or nothing is decided by the duty's deadline.
     fn propose(&self, request: ProposalRequest) -> impl Future<Output = Result<Proposal, ApiError>> + Send;
 
-    /// Submits the decided block, signed with this node's share.
+    /// Submits the block that the cluster agreed on in consensus, signed with this node's key share.
     ///
     /// # Errors
-    /// When it is not the decided block, or not signed by this node's share.
+    /// Fails if the cluster did not agree on this block, or if it is not signed with this node's key share.
     fn submit_block(&self, block: SignedProposal) -> impl Future<Output = Result<(), ApiError>> + Send;
 
     /// Waits for the aggregate that the cluster decides on for this attestation data and committee.
@@ -199,7 +199,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async move { vec![Err(before_gloas()); items.len()] }
     }
 
-    /// Records the settings that a validator client's request has revealed.
+    /// Records the fee recipients or builder registrations that a validator client has sent, which show how it is configured.
     fn note_client_settings(&self, _settings: ClientSettings) {}
 }
 

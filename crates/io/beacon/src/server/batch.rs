@@ -17,7 +17,7 @@ use crate::api::{IndexedFailure, LIST_BODY_MAX, LIST_ITEMS_MAX, MediaType};
 /// The maximum length of the error message for one item.
 const MESSAGE_MAX: usize = 256;
 
-/// The type of a list's items, and how to decode them.
+/// Describes one type of item that a validator client submits in batches, such as attestations: its name, and how to decode it.
 pub(crate) struct Kind<T> {
     /// What error messages call the items, such as `attestations`.
     pub(crate) name: &'static str,

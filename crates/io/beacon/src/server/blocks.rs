@@ -24,8 +24,8 @@ use crate::api::{
 };
 use crate::client::json_body;
 
-/// The execution and consensus value of every block, in Wei. The cluster agrees only on the block, not on its values,
-/// and all validator clients must see the same ones.
+/// The placeholder that validator clients get as every block's `execution_payload_value` and `consensus_block_value`, in Wei. The cluster
+/// does not agree on the real rewards, only on the block, and all validator clients must see the same amounts.
 const VALUE_WEI: &str = "1";
 
 /// How long a request for a Gloas block waits for a payload that another node holds. After that, the block is returned without the payload,
@@ -46,12 +46,14 @@ pub(crate) async fn produce<B: Backend>(
     Ok(respond(&proposal, encoding))
 }
 
-/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: serves the decided block from Gloas on.
+/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: from Gloas on, serves the block that the cluster has
+/// agreed on.
 ///
-/// With `include_payload`, the response waits until the payload has arrived from the cluster node that built it. Without, the validator
-/// client requests the payload separately.
+/// With `include_payload`, the response waits up to `PAYLOAD_TIMEOUT` for the payload to arrive from the cluster node that built it.
+/// Without, the validator client requests the payload separately.
 ///
-/// A POST body lists builders, but only the validator's signed authentication for them is used.
+/// A POST body lists builders, each with a signature by which the validator authenticates its bid requests to that builder. Only these
+/// signed messages are used, and the other builder settings are ignored.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -117,7 +119,8 @@ pub(crate) async fn submit_blinded<B: Backend>(
 }
 
 impl<B: Backend> App<B> {
-    /// Waits for a slot's decided block. Fails if `since_gloas`, which reflects the route's version, does not match the slot's fork.
+    /// Waits for the block that the cluster agrees on for `slot`. `since_gloas` is true for the v4 route and false for v3. Fails if v4 is
+    /// used for a slot before Gloas, or v3 for a slot from Gloas on.
     async fn decided_block(
         &self,
         slot: &str,

@@ -37,7 +37,8 @@ impl BodyBudget {
         Arc::new(BodyBudget { held: AtomicUsize::new(0), max })
     }
 
-    /// An empty reservation for a request.
+    /// Creates the counter that charges one request's body against this memory budget. It starts at zero bytes, and releases its bytes when
+    /// dropped.
     pub(crate) fn reservation(self: &Arc<Self>) -> Arc<Reservation> {
         Arc::new(Reservation { budget: self.clone(), bytes: AtomicUsize::new(0) })
     }

@@ -34,7 +34,8 @@ pub(crate) async fn prepare<B: Backend>(
     Ok(StatusCode::OK)
 }
 
-/// `POST /eth/v1/validator/register_validator`
+/// `POST /eth/v1/validator/register_validator`: records a validator client's builder registrations, only to learn its settings. They are
+/// not forwarded, because the node submits the cluster's own registrations instead.
 pub(crate) async fn register<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

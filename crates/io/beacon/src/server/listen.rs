@@ -102,7 +102,8 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// Configures HTTP/1.1, which all validator clients in the recorded traffic use. The header timeout also runs while a connection is idle.
+/// Configures HTTP/1.1, which all tested validator clients use. The timeout for reading headers also runs between requests, so it serves as
+/// the idle timeout.
 fn protocol(idle_timeout: Duration) -> http1::Builder {
     let mut protocol = http1::Builder::new();
     protocol.timer(TokioTimer::new());

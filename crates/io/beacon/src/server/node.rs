@@ -74,13 +74,13 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
-/// `GET /eth/v1/beacon/blocks/head/root`: returns the root of the block that sync committee members sign. This is the head that the cluster
-/// chooses, which may differ from the beacon node's. If the beacon node's head is optimistic, its response is passed on unchanged.
+/// `GET /eth/v1/beacon/blocks/head/root`: returns the root of the block that sync committee members sign. The root in the beacon node's
+/// response is replaced with the head that the cluster chooses, unless the response is marked `execution_optimistic`.
 ///
-/// The response is never cached. A slow beacon node does not delay the response, because the next beacon node is queried as well.
+/// The response is never cached. If a beacon node is slow, the next configured one is queried in parallel.
 ///
-/// Prysm sends one request per validator, all at once. These requests share one upstream query, because so many separate queries would
-/// delay the beacon node's sync contributions.
+/// Prysm sends one request per validator, all at once. Concurrent requests share one upstream query, because so many queries would slow the
+/// beacon node down when it has to produce sync contributions.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let send = || async {
         let mut response = app.client.head_root_json().await?;

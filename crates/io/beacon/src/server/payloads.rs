@@ -1,5 +1,5 @@
-//! Handlers for Gloas payloads: proposer preferences, the decided locally built payload and its signature, and the attestations of the
-//! payload timeliness committee.
+//! Handlers for the Gloas payload routes: proposer preferences, payload timeliness committee attestations, and fetching and signing the
+//! execution payload when the cluster's block uses no external builder.
 
 use std::sync::Arc;
 
@@ -35,8 +35,8 @@ pub(crate) async fn submit_proposer_preferences<B: Backend>(
     Ok(batch.submit(|items| app.backend.submit_preferences(items)).await)
 }
 
-/// `POST /eth/v1/validator/builder_preferences`: only the signatures are used, because the node already knows which builders its cluster
-/// uses.
+/// Handles `POST /eth/v1/validator/builder_preferences`. Only each entry's `auth` field is used, which is the signed message that
+/// authenticates the proposer to a builder. The rest is ignored, because the node already knows which builders its cluster uses.
 pub(crate) async fn submit_builder_preferences<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

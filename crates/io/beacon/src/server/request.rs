@@ -74,7 +74,8 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Result<MediaType, ApiError> {
     negotiate(accept).ok_or_else(refuse)
 }
 
-/// The fork of a submitted body. An unsupported one is refused.
+/// Reads the request body's fork from the `Eth-Consensus-Version` header. Fails with status 400 if the header is missing or names an
+/// unsupported fork.
 pub(crate) fn fork(headers: &HeaderMap) -> Result<Fork, ApiError> {
     named_fork(headers)?.ok_or_else(|| {
         ApiError::bad_request(

@@ -1,4 +1,5 @@
-//! Translates between share keys and group keys in requests and responses.
+//! Translates validator keys in requests and responses. The validator client knows only the public key of this node's key share (the *share
+//! key*). The beacon chain knows only the validator's own public key (the *group key*).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,12 +75,12 @@ impl Shares {
         Err(ApiError::bad_request(message))
     }
 
-    /// Replaces the group keys at `path` in the JSON with share keys. Keys in `requested` are kept, because the client requested them as
-    /// group keys.
+    /// Replaces each validator public key at `path` in the JSON with the public key of this node's key share. Keys in `requested` are left
+    /// unchanged, because the validator client asked for those validators by their own public keys.
     ///
     /// The JSON is edited as text, because a parsed tree would take five times the memory. So a key in unusual JSON, such as a duplicate
-    /// field, may not be replaced, and the client may not recognise its validator. This gives a malicious beacon node no new power, since
-    /// it could just as well omit that validator.
+    /// field, may be missed, and the client may not recognise its validator. A malicious beacon node gains nothing from this, since it
+    /// could just as well omit that validator.
     pub(crate) fn use_share_keys(
         &self,
         json: &mut Box<RawValue>,

@@ -58,7 +58,7 @@ pub enum TlsError {
         /// The operating system's error.
         cause: io::Error,
     },
-    /// A file has the wrong content.
+    /// A TLS file, such as the certificate or the private key, was read, but its content is invalid.
     Unusable {
         /// A description of the file, such as "the TLS key".
         what: &'static str,

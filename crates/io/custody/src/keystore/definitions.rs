@@ -78,8 +78,8 @@ impl Definitions {
         Ok(())
     }
 
-    /// Whether the definitions files might mark this keystore as disabled. `key` is the public key that the keystore declares. If it is
-    /// `None`, the keystore cannot be identified, so this returns true if any key is disabled.
+    /// Returns true if Lighthouse's `validator_definitions.yml` might mark a keystore as disabled. `key` is the public key that the
+    /// keystore declares. If it is `None`, the keystore cannot be identified, so this returns true if any key is disabled.
     pub(super) fn may_disable(&self, key: Option<PublicKeyBytes>) -> bool {
         match key {
             Some(key) => self.disabled.contains(&key),

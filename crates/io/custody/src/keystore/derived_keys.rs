@@ -13,7 +13,7 @@ use super::passphrase::Passphrase;
 /// A hash of a derivation's parameters and password. It would allow cheap guesses of the password, so it must never reach a file.
 pub(super) type DerivationId = [u8; 32];
 
-/// The result of a derivation, once it is known.
+/// The result of deriving a keystore's decryption key from its password. The cell is empty until the derivation has finished.
 type Derivation = Arc<OnceLock<Result<Key, KeystoreFault>>>;
 
 /// The decryption keys of a directory's keystores.
@@ -32,7 +32,8 @@ impl DerivedKeys {
         self.0.lock().get(&derivation_id(kdf, password))?.get()?.clone().ok()
     }
 
-    /// Adds a decryption key that an earlier process derived.
+    /// Stores `key` as the result of running `kdf` on `password`, so that it need not be derived again. Used for keys that are loaded from
+    /// the key cache file.
     pub(super) fn insert(&self, kdf: &Kdf, password: &Passphrase, key: Key) {
         self.0.lock().insert(derivation_id(kdf, password), Arc::new(OnceLock::from(Ok(key))));
     }

@@ -83,7 +83,8 @@ impl KeystoreDirectory {
         *self.cached.get_or_init(|| self.key_cache().load(path).unwrap_or(0))
     }
 
-    /// Writes the key cache for the keystores that have been decrypted, unless it is current or would save no time.
+    /// Writes the key cache, an encrypted file of the decryption keys derived so far, which speeds up the next startup. Writes nothing if
+    /// the file is up to date or would save no time.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -140,7 +141,7 @@ impl KeystoreDirectory {
         self.keystores.retain(|found| found.keystore.public_key().is_none_or(|key| is_wanted(&key)));
     }
 
-    /// Returns two counts: the keystores that have their own password on disk, and the keystores that do not.
+    /// Returns two counts: the keystores whose password is stored on disk, and the keystores that need the operator's passphrase instead.
     pub fn own_passwords(&self) -> (usize, usize) {
         let with = self.keystores.iter().filter(|found| found.password.is_some()).count();
         (with, self.keystores.len() - with)

@@ -61,8 +61,8 @@ impl Entry<'_> {
 }
 
 impl<'a> KeyCache<'a> {
-    /// Adds the file's decryption keys to the known ones, and returns their number. Returns `None` if the file is missing or damaged, or
-    /// if a keystore or a password has changed.
+    /// Loads the keystores' decryption keys from the cache file at `path` into `self.derived`, and returns how many there are. Returns
+    /// `None` if the file is missing or damaged, or if a keystore or a password has changed since it was written.
     pub(super) fn load(&self, path: &Path) -> Option<usize> {
         // Opening a named pipe would wait for ever.
         if !path.is_file() {
@@ -90,8 +90,9 @@ impl<'a> KeyCache<'a> {
         Some(count)
     }
 
-    /// Writes the known decryption keys to the cache file. `loaded` is the number of keys that were read from that file. If the number is
-    /// unchanged, nothing is written. Deletes the file if opening it would take as many key derivations as opening the keystores directly.
+    /// Writes the keys derived from the keystores' passwords to the cache file, so that the next startup can skip most of the slow key
+    /// derivations. `loaded` is the number of keys that were read from that file. If the number is unchanged, the file is left alone.
+    /// Otherwise, if a cache would save no derivations, the file is deleted instead.
     ///
     /// The file is neither synced nor replaced atomically, because a damaged cache only slows down one startup.
     pub(super) fn save(&self, path: &Path, loaded: usize) -> Result<(), Error> {
@@ -131,7 +132,8 @@ impl<'a> KeyCache<'a> {
         None
     }
 
-    /// Pairs a keystore with the passphrase or with its own password. Returns `None` if that password is missing or cannot be read.
+    /// Pairs a keystore with its password: the operator's shared passphrase if `uses_passphrase` is set, and otherwise the password stored
+    /// on disk for this keystore. Returns `None` if the chosen one is missing or cannot be read.
     fn entry(&self, found: &'a FoundKeystore, uses_passphrase: bool) -> Option<Entry<'a>> {
         let password =
             if uses_passphrase { self.passphrase?.clone() } else { found.password.as_ref()?.read().ok()? };
@@ -150,7 +152,8 @@ pub fn remove_key_cache(path: &Path) -> Result<(), Error> {
     }
 }
 
-/// Encrypts the decryption keys, and returns the content of the key cache file.
+/// Returns the encrypted content of the key cache file. `keys` holds the secrets to cache: for each keystore in `entries`, the key derived
+/// from its password.
 fn seal(entries: &[Entry<'_>], keys: &[u8]) -> Result<Vec<u8>, KeystoreFault> {
     let nonce = crypto::random::<NONCE_BYTES>()?;
     let mut file = [MAGIC, &nonce].concat();
@@ -163,14 +166,15 @@ fn seal(entries: &[Entry<'_>], keys: &[u8]) -> Result<Vec<u8>, KeystoreFault> {
     Ok(file)
 }
 
-/// Returns an identifier derived from the keystore's content, so that its file can be moved.
+/// Returns the identifier under which the key cache lists a keystore. It is a hash of the keystore's KDF parameters and checksum, so it
+/// stays the same if the file is moved or renamed.
 fn name_of(found: &FoundKeystore) -> [u8; NAME_BYTES] {
     let crypto = &found.keystore.json.crypto;
     Sha256::new().chain_update(crypto.kdf.hash()).chain_update(&crypto.checksum.message.0).finalize().into()
 }
 
-/// Derives the cipher for the key cache file. The derivation costs come from the keystores, so tampering with the file cannot lower or
-/// raise them.
+/// Derives the cipher for the key cache file from the keystores' salts and passwords. The KDF cost parameters are read from the keystores,
+/// not from the cache file, so tampering with that file cannot lower or raise them.
 fn cipher_of(entries: &[Entry<'_>]) -> Result<Aes256Gcm, KeystoreFault> {
     let mut all_passwords = Sha256::new().chain_update(MAGIC);
     for entry in entries {

@@ -25,8 +25,8 @@ use super::files::{fault_of, read_limited};
 use super::{Keystore, MAX_JSON_BYTES};
 use crate::Error;
 
-/// The subdirectory that holds all new keystores while a conversion replaces the old files. While this subdirectory exists, keystores are
-/// read only from there.
+/// The subdirectory that holds a complete set of re-encrypted keystores until they have replaced the old files. While this subdirectory
+/// exists, keystores are read only from there.
 pub(super) const CONVERTED: &str = ".converted";
 
 /// The maximum depth of the search. The keystores lie up to three levels below a validator client's data directory, and the limit allows

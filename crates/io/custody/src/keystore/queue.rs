@@ -29,7 +29,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Creates a queue of all keystores. `validators` yields each keystore's validator, or `None` if the keystore declares no key.
+    /// Creates the queue of keystores to decrypt at startup. `validators` yields each keystore's validator, or `None` if the keystore
+    /// declares no key. The keystores of the validators in `urgent` are decrypted first.
     pub(super) fn new(validators: impl Iterator<Item = Option<GroupKey>>, urgent: UrgentValidators) -> Queue {
         let mut positions = BTreeMap::new();
         let mut waiting = BTreeSet::new();

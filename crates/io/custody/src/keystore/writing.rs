@@ -22,7 +22,7 @@ const SYNCS_AT_ONCE: usize = 32;
 /// because the passwords would all be stored in the same place.
 pub struct Encryption {
     derived: DerivedKey,
-    /// The random password, unless the operator's passphrase protects the keystores.
+    /// The randomly generated password that encrypts the keystores, or `None` if the operator's passphrase encrypts them instead.
     generated_password: Option<Passphrase>,
 }
 

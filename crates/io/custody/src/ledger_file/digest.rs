@@ -20,7 +20,7 @@ pub(super) enum Row<'a> {
 }
 
 impl Digest {
-    /// Adds the row to the digest, or removes the row if the digest already includes it.
+    /// XORs a database row's hash into this checksum of all rows. That adds the row, or removes it if the checksum already includes it.
     pub(super) fn toggle(&mut self, row: Row<'_>) {
         for (byte, other) in self.0.iter_mut().zip(row.hash()) {
             *byte ^= other;

@@ -31,8 +31,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the last epoch in which the key shares may sign (the handover epoch), and updates the ledger's digest. The SQLite
-    /// table `turn` holds this epoch in its only row.
+    /// Stores or removes the last epoch in which the key shares may sign, and updates the slashing DB's checksum to match. The epoch is the
+    /// only row of a SQLite table named `turn`, which exists only while the epoch is set.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

@@ -124,7 +124,8 @@ fn open_to_read(path: &Path) -> Result<SqliteStore, Error> {
     Ok(store)
 }
 
-/// Reads and checks the whole file.
+/// Reads the whole slashing DB, and checks its SQLite integrity and its checksum. Also fails if the database was not closed cleanly and its
+/// write-ahead log is missing (`has_log` is false).
 fn read(
     path: &Path,
     connection: Connection,
@@ -214,7 +215,8 @@ impl Header {
 }
 
 impl SqliteStore {
-    /// Checks that the ledger belongs to `owner`. Returns the owner's validators that the ledger does not know yet.
+    /// Checks that this slashing protection database belongs to the network and cluster in `owner`. Returns the cluster's validators that
+    /// are not in the database yet.
     fn new_validators_of(&self, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
         let found = self.genesis_validators_root;
         let expected = owner.genesis_validators_root;
@@ -242,8 +244,8 @@ impl SqliteStore {
         Ok(added)
     }
 
-    /// Checks that the ledger belongs to `owner`. Then adds the owner's new validators, stores the hash of the cluster lock, and prepares
-    /// the file for commits.
+    /// Checks that the slashing DB belongs to the network and cluster that `owner` describes. Then adds the cluster's new validators,
+    /// stores the hash of the cluster lock, and prepares the file for commits.
     fn prepare_for_owner(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
         // `new_validators_of` also checks the owner. It fails if the ledger belongs to someone else.
         self.added = self.new_validators_of(owner)?;

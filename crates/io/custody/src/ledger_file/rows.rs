@@ -12,7 +12,7 @@ use super::handover;
 use super::schema::{floor_from_columns, floor_to_columns, from_sql_number, root_of};
 use crate::Error;
 
-/// A validator's row.
+/// A row of the slashing protection database's `validators` table: the row ID, and the validator's lower bound for signing (`floor`).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Validator {
     pub(super) id: i64,
@@ -20,8 +20,8 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    /// Returns the validator's row in the form that is hashed into the digest. The row includes the validator's *floor*: the epochs and the
-    /// slot below which the ledger permits no signature.
+    /// Returns the validator's row in the form that is hashed into the database's checksum of all rows. It includes the epochs and the slot
+    /// below which the validator may not sign.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
         // `set_floor` has already refused numbers that do not fit into a column. So this conversion cannot fail.
         let floors = floor_to_columns(&self.floor).unwrap_or_default();
@@ -30,7 +30,7 @@ impl Validator {
 }
 
 impl SqliteStore {
-    /// Reads the whole file and compares it with its digest.
+    /// Reads all rows of the database, and fails if they do not match the checksum that is stored in the file.
     pub(super) fn read_all(&mut self) -> Result<Contents, Error> {
         let (contents, validators, digest) =
             self.read_rows().map_err(|error| super::open::ledger_error(&self.path, error))?;

@@ -7,13 +7,14 @@ use slashing::{AttestationEpochs, Floor};
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 
-/// The schema version of an ordinary ledger, whose key shares may sign without a time limit. See also [`HANDOVER_VERSION`].
+/// The schema version of an ordinary slashing protection database. A database whose key shares are set to expire, so that new shares can
+/// take over, has [`HANDOVER_VERSION`] instead.
 pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
 
-/// The schema version of a ledger that stores the last epoch in which the key shares may sign. [`CREATE_HANDOVER`] adds the table for that
-/// epoch.
+/// The schema version of a slashing protection database whose key shares are being handed over to new ones. Such a database stores the last
+/// epoch in which the old shares may sign, in the table that [`CREATE_HANDOVER`] adds.
 ///
-/// An older release would ignore the last epoch. The higher version makes such a release refuse the file.
+/// An older release would ignore that epoch and keep signing. The higher version makes such a release refuse the file.
 pub(super) const HANDOVER_VERSION: i32 = 2;
 
 /// The schema version of a file.
@@ -21,14 +22,14 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
-/// The ledger's tables. Granting a permit adds records, and never deletes any. Each validator has a *floor*, below which nothing is signed.
-/// `compact` deletes the records below the floor.
+/// The tables of the slashing protection database. Allowing a signature adds records, and never deletes any. The `floor_*` columns hold
+/// each validator's lower bound for signing, and `compact` deletes the records below it.
 ///
-/// `ledger.in_use` is 1 while a process has the ledger open. This mark reaches the database file before any record reaches the write-ahead
-/// log. So if the mark is set and the log is missing, the log was lost.
+/// `ledger.in_use` detects a lost write-ahead log. It is 1 while a process has the database open, and reaches the main file before any
+/// record reaches the log. So if it is 1 and there is no log, records may have been lost.
 ///
-/// Every row of every table is hashed with SHA-256, and `ledger.digest` is the XOR of these hashes. When the file is opened, the digest
-/// reveals changes by other programs.
+/// `ledger.digest` is a checksum: the XOR of the SHA-256 hashes of all rows in all tables. When the file is opened, it reveals changes by
+/// other programs.
 pub(super) const TABLES: &str = "
     CREATE TABLE ledger (
         id INTEGER PRIMARY KEY CHECK (id = 1),
@@ -70,7 +71,8 @@ pub(super) const CREATE_HANDOVER: &str = "
     PRAGMA user_version = 2;
 ";
 
-/// Undoes [`CREATE_HANDOVER`]: removes the last epoch in which the key shares may sign, and restores schema version 1.
+/// Undoes [`CREATE_HANDOVER`], for when a planned switch to new key shares is abandoned. Drops the table with the current shares' expiry
+/// epoch, and restores schema version 1.
 pub(super) const DROP_HANDOVER: &str = "
     DROP TABLE turn;
     PRAGMA user_version = 1;
@@ -89,12 +91,13 @@ pub(super) fn floor_to_columns(floor: &Floor) -> rusqlite::Result<[Option<i64>; 
     Ok([source, target, slot])
 }
 
-/// The signing root in a column.
+/// Reads a signing root from a column of `row`. Returns `None` if the column is `NULL`.
 pub(super) fn root_of(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Option<Root>> {
     row.get::<_, Option<[u8; 32]>>(column).map(|bytes| bytes.map(Root))
 }
 
-/// Converts three columns into a validator's *floor*. The floor is the lower bound for signing attestations (`vote`) and blocks.
+/// Builds a validator's lower bound for signing from the columns `floor_source`, `floor_target` and `floor_slot`. The two epochs bound
+/// attestations, and count only if both are set. The slot bounds blocks.
 pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Floor {
     let vote = source.zip(target).map(|(source, target)| AttestationEpochs {
         source: Epoch(from_sql_number(source)),
@@ -103,8 +106,8 @@ pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Fl
     Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts a column's number to `u64`. Dropping the sign is safe, because Phalanx never writes a negative number. If file damage makes a
-/// number negative, the file's digest no longer matches.
+/// Converts an SQLite integer to `u64` by taking its absolute value. This is safe, because Phalanx never writes a negative number. If file
+/// damage makes a number negative, the database's checksum no longer matches.
 pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

@@ -85,7 +85,7 @@ fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
     true
 }
 
-/// The frames of a log.
+/// SQLite's write-ahead log, split into its frames. Each frame is a header followed by one database page.
 struct Frames<'a> {
     frames: Vec<&'a [u8]>,
     /// How many frames from the start are undamaged.

@@ -1,5 +1,8 @@
-//! Tracks peers' requests for this node to endorse (sign) one of their key ceremony broadcasts, until the ceremony responds. At most one
-//! request is pending per peer and broadcast type (`Topic`).
+//! Tracks peers' pending requests for this node's signature during a key ceremony. Before a peer broadcasts a message, every operator must
+//! sign (endorse) it, to show that all of them saw the same content.
+//!
+//! A request stays pending until this node's ceremony code supplies the signature. At most one request is pending per peer and message type
+//! (`Topic`).
 
 use std::collections::BTreeMap;
 
@@ -20,8 +23,9 @@ struct Requests {
 }
 
 impl EndorsementRequests {
-    /// Registers a peer's request for this node's signature of a ceremony broadcast of type `topic`. The peer's earlier request for the
-    /// same type, if any, is dropped without a response.
+    /// Registers a peer's request for this node to sign a message of type `topic`, which the peer wants to broadcast in the key ceremony.
+    /// Returns the ID to pass to `respond`, and a receiver for the signature. The peer's earlier request for the same type, if any, is
+    /// dropped without a response.
     pub(crate) fn take(&self, from: PeerIndex, topic: Topic) -> (RequestId, oneshot::Receiver<Signature>) {
         let mut requests = self.lock();
         let request_id = RequestId(requests.next);

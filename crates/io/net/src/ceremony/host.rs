@@ -1,4 +1,4 @@
-//! The ceremony's host: starts the network tasks, and gives the node a handle to them.
+//! This node's libp2p host for a key ceremony. Starts the tasks that communicate with the other operators, and returns a handle to them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,8 +58,8 @@ impl Drop for Shared {
     }
 }
 
-/// Capacity of the event channel to the node. When it is full, further messages wait in the `Inbox`. There, a newer message replaces one
-/// with the same peer, channel and subject, except on channels that carry one message per validator.
+/// The capacity, in events, of the Tokio channel from the network tasks to the node. While it is full, received messages wait in the
+/// `Inbox` queue, which drops those that a newer message supersedes.
 const EVENTS: usize = 64;
 /// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting for the ceremony.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
@@ -144,9 +144,10 @@ impl Host {
         &self.0.codec
     }
 
-    /// Sends a ceremony output to the peers that it is meant for. Outputs for the node itself are ignored.
+    /// Sends an output of the key ceremony's state machine, such as a message or its current step, to the peers that it is meant for.
+    /// Outputs that are not for peers are ignored.
     ///
-    /// A message is retried until the peer reads it or disconnects. When the peer reconnects, the ceremony outputs the message again.
+    /// A message is retried until the peer reads it or disconnects. When the peer reconnects, the state machine outputs the message again.
     pub fn send(&self, output: &Output) {
         match output {
             Output::Step(step) => self.0.status.send_modify(|status| status.step = *step),
@@ -177,7 +178,8 @@ impl Host {
         self.0.registrations.request(peer, most).await
     }
 
-    /// Aborts the ceremony for all operators. From now on, this node responds to every sync report with the reason `why`.
+    /// Aborts the key ceremony for all operators. Peers report their progress to this node periodically, and from now on each such report
+    /// gets the error `why` in response.
     pub fn give_up(&self, why: &str) {
         let why = if why.is_empty() { "the key ceremony was aborted" } else { why };
         self.0.status.send_modify(|status| status.abort_reason = Some(why.to_owned()));
@@ -243,8 +245,10 @@ impl TaskContext {
         }
     }
 
-    /// Spawns a task that marks each peer received on `other_programs` as not taking part in the ceremony. Dialling such a peer has reached
-    /// the operator's running node, rather than the operator's ceremony process.
+    /// Spawns a task that marks peers as not taking part in the key ceremony.
+    ///
+    /// An operator's validating node and ceremony process have the same libp2p peer ID. `other_programs` yields each peer for which a dial
+    /// reached the validating node instead of the ceremony process.
     fn report_other_programs(&self, mut other_programs: mpsc::Receiver<PeerIndex>) {
         let peers = self.peers.clone();
         let shutdown = self.shutdown.clone();

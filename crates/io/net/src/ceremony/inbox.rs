@@ -1,6 +1,8 @@
-//! The queue of received ceremony messages that the node has not read yet. A newer message replaces an older one with the same peer,
-//! channel and subject, except on channels that carry one message per validator. Peers are served round-robin, and each peer's byte budget
-//! limits its queued messages.
+//! The queue of received key ceremony messages that the node has not read yet. Peers are served round-robin, and each has a limit on its
+//! queued bytes.
+//!
+//! A newer message replaces an older one of the same type and topic from the same peer. Message types that are sent once per validator are
+//! the exception: all of those messages are kept.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -22,7 +24,8 @@ pub(crate) struct Inbox {
 struct Waiting {
     /// The queued messages, each with its reservation in the peer's byte budget. The `u64` orders messages with the same key.
     messages: BTreeMap<(QueueKey, u64), (IncomingMessage, OwnedSemaphorePermit)>,
-    /// How many messages have been received.
+    /// How many messages, from all peers, have ever been put in this inbox. Used as a sequence number to keep per-validator messages apart
+    /// and in order.
     count: u64,
     /// The peer, channel and subject of the message that was dequeued last. The round-robin continues after this key.
     last: Option<QueueKey>,

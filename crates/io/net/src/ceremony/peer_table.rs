@@ -14,15 +14,17 @@ use super::Event;
 use super::inbox::Inbox;
 use crate::peer_map::PeerMap;
 
-/// The state of one peer.
+/// What this node knows about one peer in a key ceremony, such as whether it is connected and which step it has reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) is_connected: bool,
     /// The ID of the inbound stream on which the peer reports its ceremony step to this node. A newer stream has a higher ID.
     pub(crate) reports: Option<u64>,
-    /// The ID of the outbound stream on which the peer last responded to this node's ceremony step reports.
+    /// The ID of the stream that this node opened to report its key ceremony progress to the peer. It is set once the peer has responded on
+    /// that stream.
     pub(crate) responses: Option<u64>,
-    /// Whether the peer was accepted as a participant, because its latest step report matched this ceremony.
+    /// Whether the peer was accepted as a participant, because its latest progress report showed that it is in the same key ceremony as
+    /// this node.
     pub(crate) is_admitted: bool,
     /// The ceremony step that the peer last reported.
     pub(crate) step: u64,
@@ -34,7 +36,8 @@ pub(crate) struct PeerState {
     pub(crate) abort_reason: Option<String>,
     /// Whether the peer knows why we aborted the ceremony.
     pub(crate) knows_our_abort: bool,
-    /// Whether the peer and this node have reported to each other that they are done.
+    /// Whether the peer has reported that it is done with the key ceremony, and this node has acknowledged that report. `knows_we_left` is
+    /// the reverse: whether the peer has acknowledged that this node is done.
     pub(crate) has_left: bool,
     pub(crate) knows_we_left: bool,
 }
@@ -102,8 +105,8 @@ impl PeerTable {
     }
 }
 
-/// A message larger than this waits until the node has read all earlier events, which limits the memory for queued
-/// messages.
+/// The size in bytes above which a received message is forwarded to the node only once the channel to the node is empty. This stops large
+/// messages from piling up in that channel.
 const LARGE: usize = 64 << 10;
 
 /// Forwards peer state changes and inbox messages to the node as events, until the receiver is dropped.

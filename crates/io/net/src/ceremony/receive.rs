@@ -1,4 +1,5 @@
-//! Handles inbound streams during a ceremony. Each stream carries either one message or all of a peer's sync reports.
+//! Handles inbound streams during a key ceremony. A stream carries either one message, or a peer's ongoing reports of which ceremony step
+//! it has reached.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +26,11 @@ use crate::streams::Inbound;
 /// Timeout for receiving a message and, if it is a request, responding to it (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The rate limit and burst for one peer's messages. Every 64 KiB counts as an extra message. A ceremony has about a dozen messages, and
-/// resends them when a peer reconnects. Per-validator messages have a separate limit.
+/// How many key ceremony messages one peer may send per second. `BURST` is how many it may send at once. Every 64 KiB counts as an extra
+/// message.
+///
+/// A ceremony has about a dozen messages, and resends them when a peer reconnects. Messages that are sent once for each validator have a
+/// separate limit.
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 1000;
 
@@ -48,7 +52,8 @@ pub(crate) struct CeremonyReceiver {
     pub(crate) frame_limit: usize,
     pub(crate) budgets: BTreeMap<PeerIndex, Budget>,
     pub(crate) rates: RateLimiters,
-    /// The separate rate limiters for [`Subject::PerValidator`] messages.
+    /// The rate limiters for messages that a peer sends once for each validator ([`Subject::PerValidator`]). All other ceremony messages
+    /// count against `rates`.
     pub(crate) validator_rates: RateLimiters,
     pub(crate) sync_server: SyncServer,
     pub(crate) local_info: LocalPeerInfo,

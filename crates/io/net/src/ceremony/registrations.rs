@@ -21,11 +21,11 @@ use crate::streams::Control;
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/registrations/1.0.0");
 
-/// Timeout for a peer to connect and respond.
+/// Timeout for fetching a peer's builder registrations, including the wait for the peer to connect and all retries.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum number of attempts to request the registrations from one peer. A peer that does not support the request can look like a broken
-/// stream, so retrying might never succeed.
+/// Maximum number of attempts to fetch a peer's updated builder registrations. A limit is needed because a peer that does not support this
+/// request can look like a temporary stream failure, and would be retried in vain.
 const ATTEMPTS: usize = 3;
 
 /// The client and server of the protocol that exchanges updated builder registrations.
@@ -33,7 +33,8 @@ pub(crate) struct RegistrationExchange {
     pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) control: Control,
     pub(crate) peers: PeerTable,
-    /// The encoded registrations that this node serves, or `None` until they are set.
+    /// The cluster's updated builder registrations, encoded as the response to the other participants' requests. `None` until `offer` is
+    /// called.
     pub(crate) offered: watch::Sender<Option<Frame>>,
 }
 

@@ -24,11 +24,13 @@ use crate::streams::Control;
 
 /// Timeout for a peer to read a message and respond. Charon nodes take up to a minute (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(62);
-/// Maximum number of per-validator messages in flight to one peer, far below the peer's stream limit. Parallel messages may arrive in any
-/// order. Charon handles one validator at a time, so a Charon peer is only sent a validator's messages once it has finished the previous
-/// validator.
+/// Maximum number of Pedersen DKG messages in flight to one peer, far below the peer's stream limit. Each such message is for one
+/// validator, and parallel messages may arrive in any order.
+///
+/// Charon, the other distributed validator client that can take part, handles one validator at a time. So a Charon peer is only sent a
+/// validator's messages once it has finished the previous validator.
 const PARALLEL: usize = 32;
-/// Maximum size of an endorsement response.
+/// Maximum size, in bytes, of the response in which a peer returns its signature over one of this node's broadcasts.
 const MAX_RESPONSE_BYTES: usize = 1 << 10;
 
 #[derive(Clone)]
@@ -47,7 +49,8 @@ pub(crate) struct Shared {
     /// A cancellation token for the latest message to each peer, on each channel and about each `Subject` (what the message is about). A
     /// newer message with the same key cancels the delivery of the older one.
     pub(crate) in_flight: Mutex<BTreeMap<(PeerIndex, Channel, Subject), CancellationToken>>,
-    /// Limits the parallel messages of [`Subject::PerValidator`] to each peer.
+    /// For each peer, limits how many Pedersen DKG messages are in flight to it. These are sent once per validator
+    /// ([`Subject::PerValidator`]), so there can be many.
     pub(crate) slots: BTreeMap<PeerIndex, Semaphore>,
 }
 
@@ -107,7 +110,8 @@ impl CeremonySender {
         }
     }
 
-    /// For a per-validator message, waits until fewer than `PARALLEL` are in flight to the peer. Returns `None` for other messages.
+    /// For a message type that is sent once per validator, waits until the number in flight to the peer is below the limit `PARALLEL`. Hold
+    /// the returned permit while sending. Returns `None` at once for other messages, which are not limited.
     async fn acquire_slot(&self, outgoing: &OutgoingMessage) -> Option<SemaphorePermit<'_>> {
         if outgoing.subject != Subject::PerValidator {
             return None;

@@ -28,7 +28,8 @@ const MAX_MESSAGE: usize = 64 << 10;
 const ERROR: usize = 512;
 const NICKNAME: usize = 32;
 
-/// The reason shown when a peer's address leads to its running node instead of a ceremony.
+/// The reason shown when this node reaches a peer, but the process that responds is a regular node that is not taking part in a key
+/// ceremony.
 pub(super) const NO_CEREMONY: &str = "its node is running but has not joined a key ceremony";
 
 /// This node's state in the ceremony, as reported to all peers.
@@ -41,7 +42,7 @@ pub(crate) struct LocalStatus {
     pub(crate) is_leaving: bool,
 }
 
-/// Writes length and message in one call, because Charon does not wait for the rest of a message.
+/// Writes the length prefix and the message in a single call. If they arrived in pieces, Charon would not wait for the remaining bytes.
 async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> io::Result<()> {
     let length = (message.encoded_len() as u64).to_le_bytes();
     stream.write_all(&[length.as_slice(), &message.encode_to_vec()].concat()).await?;

@@ -35,7 +35,8 @@ struct Held {
     router: Router,
     tcp: Lease,
     udp: Option<Lease>,
-    /// True if the router did not respond to the request to map the QUIC port.
+    /// True if the TCP port is mapped, but the router has not responded to the request for the QUIC port. The mapping is then requested
+    /// again without waiting for its renewal.
     is_incomplete: bool,
 }
 
@@ -126,7 +127,8 @@ impl Mapper {
         outcome
     }
 
-    /// Keeps the current mapping, and requests it again only if its renewal is due or the router has lost it.
+    /// Keeps the current port mapping on the router alive, requesting it again if it is due for renewal, incomplete or lost. Returns the
+    /// mapping, or `None` if there is no current one or the request fails.
     async fn keep_held(&mut self) -> Option<Mapping> {
         let held = self.held.as_ref()?;
         if Instant::now() < held.renewal() && !held.is_incomplete && held.router.still_has(&held.tcp).await {
@@ -174,7 +176,8 @@ impl Mapper {
     }
 }
 
-/// Returns whichever of two mapping outcomes is more useful to the operator.
+/// Returns whichever of two port forwarding attempts got further, as that outcome tells the operator more. For example, a rejection by the
+/// router ranks above no response. On a tie, returns `earlier`.
 fn more_informative(earlier: Mapping, later: Result<Mapping, Failure>) -> Mapping {
     let later = later.unwrap_or_else(|failure| match failure {
         Failure::Silent => Mapping::None,

@@ -16,7 +16,8 @@ use tokio::time::{Instant, timeout_at};
 use super::gateway::{Failure, Gateway, LEASE_S, Lease};
 use crate::address::{Transport, is_public_ip};
 
-/// The SSDP search targets of each round. A packet may be lost, and some routers only respond to a search for a service or for `ssdp:all`.
+/// The SSDP search targets for finding the router, in two consecutive attempts. The second attempt repeats one target in case a packet was
+/// lost. It also adds targets for routers that respond only to a search for a service or for `ssdp:all`.
 const SEARCHES: [&[&str]; 2] = [
     &[GATEWAY_DEVICE_1, "urn:schemas-upnp-org:device:InternetGatewayDevice:2"],
     &[GATEWAY_DEVICE_1, SERVICES[0], SERVICES[2], "ssdp:all"],

@@ -14,14 +14,15 @@ use crate::address::{
     with_twins,
 };
 
-/// Maximum number of addresses that this node announces. Earlier releases store only 16 addresses per peer, including the configured ones,
-/// and choose arbitrarily if there are more.
+/// The maximum number of its own addresses that this node announces. A peer on an earlier release keeps at most 16 addresses for this node,
+/// and drops arbitrary ones beyond that. Announcing 12 leaves room for four that the peer's operator has configured.
 const ANNOUNCED: usize = 12;
 
 /// How often the addresses are re-announced while some peer has no direct connection. libp2p may send an announcement on a dead connection.
 const RESEND_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long the machine's routes are cached when deciding which addresses may be announced.
+/// How long to cache the check of which local IP addresses this node may announce to peers. The check uses the routing table, so that a
+/// node behind a VPN does not reveal its real address.
 const EXPOSURE_VALID_FOR: Duration = Duration::from_secs(5);
 
 impl Driver {
@@ -74,8 +75,8 @@ impl Driver {
         }
     }
 
-    /// Removes the hidden public addresses from `listening`. An address is hidden if it is neither the source of this machine's outgoing
-    /// traffic nor configured by the operator. Announcing it would expose a home IP address behind a VPN.
+    /// Removes from `listening` the public addresses that must stay secret, such as the home IP address of a machine that uses a VPN. A
+    /// public address is kept only if outgoing traffic already reveals it, or the operator configured it.
     fn without_hidden(&mut self, mut listening: Vec<Multiaddr>) -> Vec<Multiaddr> {
         if !listening.iter().any(is_public) {
             return listening;

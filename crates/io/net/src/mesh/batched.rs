@@ -41,7 +41,8 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Batched<C> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
 
-    /// Does nothing. The buffer is flushed by the next read that would block.
+    /// Does nothing, so that several Yamux frames go out in one write. Yamux reads once it has nothing left to write, so the buffer is
+    /// instead flushed by the next read that would block.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

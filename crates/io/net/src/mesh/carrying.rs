@@ -19,11 +19,11 @@ use crate::streams::Inbound;
 use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long to stay connected to a guest after the last subprotocol that it takes part in closes. A guest is a peer from outside the
-/// cluster, such as a joining operator in a key ceremony.
+/// How long to stay connected to a peer from outside the cluster after the last task that involves it has ended. An example is a joining
+/// operator after a key ceremony.
 ///
-/// The guest may reach the other operators through this node's relay. If this node finishes the ceremony first, it still has to relay the
-/// guest's final messages.
+/// That peer may reach the other operators through this node's relay. If this node finishes the ceremony first, it still has to relay the
+/// peer's final messages.
 const LINGER: Duration = Duration::from_secs(2);
 
 impl Driver {
@@ -146,7 +146,8 @@ impl Driver {
         }
     }
 
-    /// Publishes to the host and to each subprotocol which of their peers are connected.
+    /// Updates the watch channels that list the connected peers and their session numbers. The node's channel lists only cluster peers.
+    /// Each task that borrows the connections (a subprotocol), such as a key ceremony, has a channel that lists its own participants.
     pub(super) fn show_sessions(&self) {
         let replace =
             |shown: &mut ConnectedPeers, now: ConnectedPeers| std::mem::replace(shown, now) != *shown;

@@ -19,7 +19,7 @@ use crate::address::{Transport, is_circuit, transport_of};
 /// (`Limits::eager_start`). Otherwise one unresponsive address would block redials until the dial times out.
 const EAGER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Maximum concurrent dials per peer and route. Beyond that, a new address has to wait.
+/// Maximum concurrent dials to one peer, counted separately for TCP, QUIC and relays. Beyond that, a new address has to wait.
 const PARALLEL_DIALS: usize = 3;
 
 impl Driver {
@@ -31,7 +31,8 @@ impl Driver {
         self.links_of(peer).any(|link| !link.is_relayed())
     }
 
-    /// Updates all dial schedules to match the current connections.
+    /// Decides from the current connections which peers need dialling over TCP, QUIC or relays. Starts or stops the redial timers
+    /// accordingly.
     pub(super) fn schedule_dials(&mut self) {
         let now = Instant::now();
         let lacks_peer = self.members.peers.others().any(|peer| !self.is_direct(peer));

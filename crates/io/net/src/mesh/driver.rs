@@ -67,21 +67,22 @@ pub(crate) struct Driver {
     pub(super) relays: Relays,
     relay_responses: Queries,
     pub(super) unreachable: UnreachablePeers,
-    /// The connections of each peer and guest that has any.
+    /// The open connections to each peer, including peers from outside the cluster, such as a joining operator. A peer without connections
+    /// has no entry.
     pub(super) connections: BTreeMap<PeerIndex, Links>,
     /// The session number of each connected peer and guest (a peer from outside the cluster). The number changes when a new session starts,
     /// for example after a reconnect.
     pub(super) sessions: ConnectedPeers,
     last_session: u64,
-    /// Each peer's recovery links, oldest first. A recovery link is a connection to a node that has the peer's identity, but runs another
-    /// generation of the cluster's key shares. Only the recovery protocol uses these connections.
+    /// For each peer, the connections to a node that has the peer's ID but older or newer key shares than this node, oldest connection
+    /// first. These *recovery links* carry no duty messages. They only let the outdated node learn that its shares have been replaced.
     pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
     pub(super) to_host: HostSenders,
     pub(super) subprotocols: Vec<Opening>,
     pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
     subprotocol_requests: mpsc::Receiver<Request>,
-    /// When to disconnect each guest that has no open subprotocol left. A guest is a peer from outside the cluster, and may only use
-    /// subprotocols (side channels).
+    /// When to disconnect each peer from outside the cluster. Such a peer is admitted only for a specific purpose, such as a key ceremony,
+    /// and gets an entry here once that is over.
     pub(super) departures: BTreeMap<PeerIndex, Instant>,
     refused: Option<mpsc::Sender<PeerId>>,
     dial_requests: mpsc::Receiver<PeerIndex>,
@@ -91,7 +92,8 @@ pub(crate) struct Driver {
     guest_metrics: Metrics,
 }
 
-/// The channels on which the driver notifies its host. [`Mesh`](super::Mesh) has the receiving ends.
+/// The channels on which `Driver`, the task that owns the swarm, reports the state of its peers to the node or key ceremony.
+/// [`Mesh`](super::Mesh) has the receiving ends.
 pub(super) struct HostSenders {
     pub(super) connected: watch::Sender<ConnectedPeers>,
     pub(super) other_programs: mpsc::Sender<PeerIndex>,
@@ -117,8 +119,8 @@ const CIRCUIT_CAP: Duration = Duration::from_secs(15);
 
 /// Maximum backoff between direct dials of a peer during `Limits::eager_start`.
 const EAGER_DIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// For this long after startup, the backoff between relayed dials does not grow. Direct dials have a longer such period
-/// (`Limits::eager_start`). This one is shorter because relays have rate limits.
+/// For this long after startup, failed dials through relays are retried at a short, fixed interval instead of with exponential backoff. The
+/// same period for direct dials (`Limits::eager_start`) is longer, because they are not subject to a relay's rate limits.
 const EAGER_CIRCUITS_FOR: Duration = Duration::from_secs(3);
 
 /// How long a dial over TCP may take before QUIC and relays are tried.

@@ -12,8 +12,9 @@ use super::driver::{AVOID_FOR, Driver};
 use super::sightings::Sighting;
 use crate::config::{Purpose, announced_shares};
 
-/// How long to stop dialling an address that led to the wrong process with the peer's ID, such as a key ceremony. Applies just after
-/// startup (`Limits::eager_start`). It is short because the peer's node is about to take over that address.
+/// How long to stop dialling an address at which the wrong process responded with the peer's ID, such as that operator's key ceremony.
+/// Applies just after startup (`Limits::eager_start`). It is short because all nodes restart together after a cluster change, so the right
+/// process should soon be listening there.
 const EAGER_AVOID_FOR: Duration = Duration::from_millis(200);
 
 impl Driver {
@@ -54,11 +55,11 @@ impl Driver {
         }
     }
 
-    /// Handles a connection that reached the wrong process with the peer's ID, such as a key ceremony instead of a node. That process must
-    /// not be treated as a cluster member.
+    /// Handles a connection to a process that has the peer's ID but an incompatible purpose, such as a key ceremony instead of a node. That
+    /// process must not be treated as a cluster member.
     ///
-    /// The connection is closed, unless the process is a node with older or newer key shares. Then it stays open for the recovery protocol
-    /// only, so that the outdated node can learn that its shares have expired.
+    /// The connection is closed, unless both ends are running nodes whose key shares differ. Then it stays open, but only so that the
+    /// outdated node can learn that its shares have been replaced.
     fn on_other_program(
         &mut self,
         peer: PeerIndex,

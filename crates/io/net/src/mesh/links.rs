@@ -24,11 +24,12 @@ pub(super) enum Route {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pinging {
     Continuously,
-    /// Pinging until one ping succeeds.
+    /// Pings the connection only until one ping succeeds, and then suspends pings. Used while incoming messages already show that the
+    /// connection is alive.
     Once,
     /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
-    /// Pings were suspended, but the connection may have failed since. `pace_pings` will resume them.
+    /// Pings are still suspended, but are due to resume, because there are signs that the connection has failed.
     Doubted,
 }
 
@@ -45,7 +46,8 @@ pub(super) struct Link {
     /// When the latest message arrived on one of the connection's shared streams, the long-lived streams that each carry many small
     /// messages.
     last_message: Option<Instant>,
-    /// When the peer opened the newest stream that has delivered a message on this connection.
+    /// The time at which the peer last opened a stream on this connection, counting only streams that have delivered a message. The
+    /// connection with the latest such time is the one that the peer currently sends on.
     newest_stream: Option<Instant>,
     pub(super) failed_pings: u32,
     /// The peer's address on this connection.
@@ -63,8 +65,8 @@ pub(super) struct Link {
     /// True once the peer's identify message has shown that the remote host has a compatible `Purpose`. For example, both hosts run the
     /// same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
-    /// True if messages to the peer may be in flight on this connection. When the peer reconnects or a connection stalls, senders retry
-    /// their messages, and this flag is cleared on all connections but the one now in use.
+    /// True if messages to the peer may be in flight on this connection, so that they must be resent if it stalls. Set when the connection
+    /// is chosen for sending, and cleared once those messages are resent on another one.
     is_used: bool,
 }
 
@@ -112,11 +114,10 @@ impl Link {
         }
     }
 
-    /// Marks the connection as possibly broken, so that its pings resume. Does nothing unless pings are suspended, which they are while the
-    /// peer's messages keep arriving.
+    /// Marks the connection as possibly broken, after signs that sending has failed. Pings are suspended while the peer's messages keep
+    /// arriving, and this makes them resume. Does nothing if pings are not suspended.
     ///
-    /// Called when there are signs that sending has failed. Incoming messages prove nothing about that direction, so `last_alive` goes back
-    /// to the last successful ping.
+    /// Also resets `last_alive` to the time of the last successful ping, because incoming messages do not prove that sending works.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
@@ -134,10 +135,12 @@ impl Link {
 /// cluster messages.
 pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
-    /// The first 8 bytes of the hash that the remote node announced. It is a hash of the public key shares in that node's cluster lock.
+    /// Identifies the key shares of the node at the other end of this connection. It is the first 8 bytes of a hash of the public key
+    /// shares in that node's cluster lock, as announced by that node.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
-    /// A number that is unique to this connection. The users of side channels watch it to notice when another connection replaces this one.
+    /// A number that is unique to this connection. A task that queries the peer watches this number, to notice when another connection
+    /// replaces this one.
     pub(super) session: u64,
 }
 
@@ -156,10 +159,10 @@ pub(super) struct Links {
 /// and the engine resends what is still needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewSession {
-    /// The peer has connected, and may have restarted.
+    /// The peer has connected for the first time, or has reconnected. It may have restarted in between, and lost the messages sent earlier.
     Connected,
-    /// A connection that carried messages has an overdue ping, while another connection works. Messages may be stuck on the first one, so a
-    /// new session is started to resend them.
+    /// A connection that carried messages to the peer has an overdue ping, while another connection works. Messages may be stuck on the
+    /// first one, so they must be resent.
     Stuck,
 }
 
@@ -168,7 +171,7 @@ impl Links {
         self.all.iter_mut().find(|link| link.id == id)
     }
 
-    /// The connection that carries the messages.
+    /// Returns the connection that `choose` last selected for sending messages to the peer, if it is still open.
     pub(super) fn chosen(&self) -> Option<&Link> {
         self.all.iter().find(|link| self.chosen == Some((link.id, link.route)))
     }
@@ -183,28 +186,32 @@ impl Links {
         Some(link)
     }
 
-    /// Handles a connection that turned out to lead to the wrong node. If streams to the peer may be open on that connection, forces a new
-    /// session number for the peer, which makes senders retry their messages.
+    /// Handles a connection that turned out to lead to a node with the peer's ID but different key shares. If messages may have been sent
+    /// on it, makes senders retry them.
     pub(super) fn distrust(&mut self, id: ConnectionId) {
         if self.all.iter().any(|link| link.id == id && link.is_used) {
             self.end_session();
         }
     }
 
-    /// Makes the next call to `choose` start a new session with the peer. A new session makes senders retry messages that may have been
-    /// lost.
+    /// Makes the peer count as reconnected (a new session) the next time that `choose` selects a connection to it. The sending tasks then
+    /// resend messages that may have been lost.
     pub(super) fn end_session(&mut self) {
         self.session = None;
     }
 
-    /// Chooses the connection that carries messages to the peer. The criteria, most important first, are:
+    /// Chooses the connection that carries messages to the peer. Returns `Some` if earlier messages may have been lost and must be resent.
+    ///
+    /// The criteria, most important first, are:
     ///
     /// 1. No overdue ping.
     /// 2. Direct rather than relayed.
     /// 3. TCP rather than QUIC. TCP runs in the kernel, which also reports immediately when the peer's process exits.
     /// 4. The same route as before, so that messages keep using a relay while it works.
-    /// 5. The newest connection, because a restarted peer's old connections are dead. But a connection opened within `Limits::same_session`
-    ///    of the session's start does not replace the chosen one, so that only one has to be monitored.
+    /// 5. A new connection, because a restarted peer's old ones are dead.
+    ///
+    /// A connection does not count as new if it opened within `Limits::same_session` of the last `Some` result. Both sides have then just
+    /// dialled at once, and keeping the chosen connection means that only one has to be monitored.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
         let is_new =
@@ -291,9 +298,8 @@ impl Links {
 
     /// Records when the latest message arrived on each connection.
     ///
-    /// Also detects when the peer stops sending on the connection that this node uses, and switches to another. This means that the peer
-    /// has found the old connection broken in one direction, which a proxy can hide from TCP. Earlier messages then no longer count as
-    /// proof that a connection works, and pings resume on all connections except the peer's new one.
+    /// If the peer stops sending on a connection that this node uses, and switches to another, it has found the first one broken. A proxy
+    /// can hide such a one-way failure from TCP. So this node resumes pinging all connections except the one that the peer switched to.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {

@@ -1,4 +1,5 @@
-//! The set of nodes that a host stays connected to: its own peers, and its guests (outside peers of its subprotocols).
+//! The nodes that the swarm stays connected to: the cluster's peers, and any *guests*. A guest is an outsider that takes part in one task,
+//! such as a joining operator in a key ceremony.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ impl Members {
         self.guests.contains_key(&peer)
     }
 
-    /// Returns the other cluster members, and the peers from outside the cluster that are admitted to a side channel (guests).
+    /// Returns the other cluster members, followed by the guests: outsiders such as a joining operator in a key ceremony.
     pub(super) fn all(&self) -> Vec<PeerIndex> {
         self.peers.others().chain(self.guests.keys().copied()).collect()
     }
@@ -48,7 +49,8 @@ impl Members {
         self.guests.iter().map(|(peer, id)| (*peer, *id))
     }
 
-    /// Returns the unused `PeerIndex` values, which can be assigned to peers from outside the cluster (guests).
+    /// Returns the `PeerIndex` values that are not assigned to any node, highest first. An outsider, such as a joining operator in a key
+    /// ceremony, temporarily gets one of them.
     pub(super) fn free(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         (0..=u8::MAX).rev().map(PeerIndex).filter(|peer| self.id(*peer).is_none())
     }

@@ -29,16 +29,17 @@ const PLACE: usize = 21;
 /// this byte is replaced with `/` before libp2p reads the name.
 const LETTER: u8 = b'c';
 
-/// A Yamux upgrade that translates Charon's old protocol name in every stream, and batches outgoing frames.
+/// A Yamux upgrade that batches outgoing frames, and lets streams negotiate `charon/priority/2.0.0`. Older Charon releases use that
+/// protocol name, which libp2p would reject because it has no leading slash.
 #[derive(Clone)]
 pub(super) struct Multiplexer(pub(super) Yamux);
 
-/// A multiplexed connection that supports the protocol name `charon/priority/2.0.0`, which lacks the leading slash that libp2p requires. In
-/// every stream, libp2p sees a `/` where the wire has the name's first letter.
+/// A multiplexed connection whose streams can negotiate the protocol name `charon/priority/2.0.0`. libp2p requires a leading slash, so that
+/// name is translated to and from `/haron/priority/2.0.0`, which has the same length.
 pub(super) struct Muxer<M> {
     inner: M,
-    /// For a QUIC connection, a reservation that charges the whole receive window to the peer's quota of unread bytes. It is made up front,
-    /// because QUIC's bytes are not counted as they arrive.
+    /// For a QUIC connection, a guard that counts the connection's whole receive window against the limit on bytes buffered for this peer.
+    /// QUIC's bytes are not counted as they arrive, so the maximum is charged up front. `None` for other connections.
     _window: Option<Window>,
 }
 
@@ -52,12 +53,13 @@ impl<M> Muxer<M> {
     }
 }
 
-/// A stream that rewrites the protocol name `charon/priority/2.0.0` during negotiation. libp2p requires a leading slash, so it sees a `/`
-/// in place of the first letter.
+/// A stream that translates one protocol name during negotiation, because libp2p requires a leading slash. Reads turn
+/// `charon/priority/2.0.0` into `/haron/priority/2.0.0`, and writes turn it back.
 pub(super) struct Substream<S> {
     inner: S,
-    /// The number of bytes read so far. It is used to find the one byte that may need rewriting: the first of the protocol name in the
-    /// multistream-select header, at offset `PLACE`. Counting stops after that byte. `written` does the same for writes.
+    /// The number of bytes read so far, used to find the first byte of the protocol name in the stream's header. That byte may have to be
+    /// replaced, because libp2p rejects a name without a leading `/`, such as Charon's `charon/priority/2.0.0`. Counting stops after that
+    /// byte. `written` does the same for writes.
     read: usize,
     written: usize,
 }

@@ -21,7 +21,7 @@ use libp2p::{Multiaddr, PeerId, ping};
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 type Outcome = Result<Duration, ping::Failure>;
 
-/// How a connection is pinged from now on.
+/// A command to a connection's ping handler: keep pinging, or stop after the next successful ping. It applies until the next command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     /// Ping at the configured interval. Every connection starts in this mode.

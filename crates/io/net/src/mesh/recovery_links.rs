@@ -13,14 +13,15 @@ use tokio::time::Instant;
 use super::driver::Driver;
 use super::links::RecoveryLink;
 
-/// Maximum lifetime of a recovery link, which is a connection to a node with another generation of key shares. The time is long enough to
-/// transfer a cluster lock with 10,000 validators.
+/// Maximum lifetime of a recovery link: a connection to a node whose key shares are older or newer than this node's, over which the
+/// outdated node learns that its shares have expired. The time is long enough to transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Maximum lifetime of a connection to a peer's second node, while its regular node is connected too. After a cluster change, an operator
-/// may run two nodes with the same peer ID, one with the old key shares and one with the new.
+/// Maximum lifetime of a connection to a peer's second node, while its regular node is connected too. After a resharing, an operator may
+/// run one node with the old key shares and one with the new. Both use the same libp2p peer ID.
 ///
-/// The time is short because this node's libp2p relay could forward circuits for that peer ID to the wrong node.
+/// The time is short because this node also relays traffic between peers, addressed by peer ID. While both nodes are connected, that
+/// traffic could reach the wrong one.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -32,8 +33,9 @@ impl Driver {
             .any(|recovery_link| recovery_link.connection == connection)
     }
 
-    /// Turns a connection into a recovery link, which only the recovery protocol uses. The caller has already removed the connection from
-    /// the peer's regular connections.
+    /// Turns a connection into a *recovery link*, because the peer's key shares (identified by `shares`) are older or newer than this
+    /// node's. Such a link carries no duty messages, and only lets the outdated node catch up. The caller has already removed it from the
+    /// peer's regular connections.
     ///
     /// If the peer already has `connections_per_peer` recovery links, the new connection is closed instead. The older links stay open,
     /// because they may be transferring a cluster lock.
@@ -48,7 +50,8 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Closes this connection if it is a recovery link, meaning that the remote node's key shares are older or newer than this node's.
+    /// Closes and forgets this connection if it is a recovery link, which is a connection to a node whose key shares are older or newer
+    /// than this node's. Does nothing for other connections. Called when a connection ends, fails a ping or reaches its maximum lifetime.
     pub(super) fn close_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId) {
         if !self.is_recovery_link(peer, connection) {
             return;
@@ -61,10 +64,13 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that a peer announced a different hash of the cluster's public key shares than this node's.
+    /// Records that a node of `peer` uses a different set of key shares than this node. `shares` is the hash of that set.
     ///
-    /// An operator may run two nodes at once, with old and new shares. If the one with this node's hash is connected too, the peer still
-    /// counts as a cluster member, and `shares` goes into `OtherShares::beside`. Otherwise it goes into `OtherShares::instead`.
+    /// After a resharing, an operator may run two nodes, one with the old shares and one with the new. So there are two cases:
+    ///
+    /// - The peer is also connected with the same set as ours. It still counts as a cluster member, and the hash goes into
+    ///   `OtherShares::beside`.
+    /// - The peer is connected only with the other set. The hash goes into `OtherShares::instead`.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -73,8 +79,10 @@ impl Driver {
         });
     }
 
-    /// Closes the recovery links that have reached their time limit. These are connections to nodes whose key shares are older or newer
-    /// than this node's. Also refreshes `OtherShares` for each linked peer, because the peer's regular connection may have closed.
+    /// Closes the recovery links that have reached their time limit. A recovery link connects two nodes with different sets of key shares,
+    /// so that the outdated one can learn that its shares have expired.
+    ///
+    /// Also updates, for each linked peer, the record of whether it runs those other shares in addition to our set or instead of it.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {
@@ -90,8 +98,8 @@ impl Driver {
         }
     }
 
-    /// Returns the oldest recovery link to the peer. A recovery link is a connection to a node whose key shares come from before or after a
-    /// resharing, unlike this node's. Subprotocols that allow recovery links open their streams on this one.
+    /// Returns the oldest recovery link to the peer, which is the one that new streams use. A recovery link is a connection to a node whose
+    /// key shares are older or newer than this node's.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

@@ -19,13 +19,14 @@ use crate::peer_name::peer_names;
 use crate::relay::RelayInfo;
 use crate::unreachable::one_line;
 
-/// How long the node with the larger peer ID waits before dialling through relays. Other software expects only the smaller ID to dial, and
-/// simultaneous dials create two connections.
+/// How long the node with the larger peer ID waits before dialling through relays. In Charon's protocol the node with the smaller ID dials
+/// first, and simultaneous dials create two connections.
 const LARGER_WAITS: Duration = Duration::from_secs(3);
 
 impl Driver {
-    /// Schedules a peer's relayed dials. A peer with no connection at all is dialled through relays. A peer with only relayed connections
-    /// is dialled until it has two relays, so that a relay's failure costs only the time to detect it.
+    /// Schedules dials to a peer through relays. A peer with no connection at all is dialled. A peer that is connected only through one
+    /// relay is also dialled through a second relay, as a backup. If the first relay fails, messages can then switch over without waiting
+    /// for a new dial.
     pub(super) fn schedule_circuits(&mut self, peer: PeerIndex, now: Instant) {
         let delay = if self.dials_circuits_first(peer) { HEAD_START } else { LARGER_WAITS };
         if self.connections.contains_key(&peer) {
@@ -50,7 +51,8 @@ impl Driver {
         self.members.id(peer).is_some_and(|id| *self.swarm.local_peer_id() < id)
     }
 
-    /// Handles a configured relay source that has resolved to a relay's peer ID and addresses.
+    /// Records the peer ID and addresses of a configured relay, once they have been parsed from its multiaddr or fetched from its URL.
+    /// `source` is the relay's position in the configuration.
     pub(super) fn on_relay_known(&mut self, source: usize, relay: RelayInfo) {
         if relay.id == *self.swarm.local_peer_id() {
             return tracing::debug!("This node is configured as its own relay");
@@ -131,7 +133,8 @@ impl Driver {
         }
     }
 
-    /// Brings forward the relayed dials to disconnected peers, after a relay has become usable.
+    /// Dials peers through relays without waiting out the current backoff. Called when a relay has become usable, because it may lead to
+    /// peers that are disconnected or have no backup relay.
     pub(super) fn hurry_circuits(&mut self) {
         let now = Instant::now();
         for peer in self.circuits.absent().collect::<Vec<_>>() {
@@ -162,7 +165,8 @@ impl Driver {
         }
     }
 
-    /// Handles a new connection to a relay outside the cluster.
+    /// Handles a new connection to a standalone relay server, as opposed to a cluster node that also relays. Closes the connection if that
+    /// relay is no longer configured.
     pub(super) fn on_relay_connected(
         &mut self,
         id: PeerId,

@@ -17,8 +17,9 @@ use crate::relay::RelayInfo;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// The maximum backoff for relay dials and reservation requests. A cluster may be halted until its relay is reachable again.
 const MAX_BACKOFF: Duration = Duration::from_secs(15);
-/// The shortest acceptable interval between reservation renewals, which happen after three quarters of the lifetime. A relay that forces
-/// faster renewals only keeps the node busy.
+/// The shortest acceptable interval between renewals of this node's reservation at a circuit relay. libp2p renews a reservation after three
+/// quarters of its lifetime, which the relay chooses. A relay that forces more frequent renewals is disconnected, because it wastes this
+/// node's resources.
 const SHORTEST_RENEWAL: Duration = Duration::from_secs(30);
 /// How long a relay may be unreachable before a warning is logged.
 const MISSING_FOR: Duration = Duration::from_secs(60);
@@ -27,14 +28,17 @@ const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
 /// The connection and reservation state of a host's relays: the configured ones, and cluster peers that relay for others.
 pub(crate) struct Relays {
-    /// The relay that each configured source resolved to, keyed by the source's index.
+    /// The current peer ID and addresses of each configured relay, keyed by its position in the configuration. A relay that is configured
+    /// by URL appears once its lookup has succeeded.
     sources: BTreeMap<usize, RelayInfo>,
     /// The dial schedule for configured relays that are not connected.
     dials: Redial<PeerId>,
     connected: BTreeMap<PeerId, Connected>,
-    /// The request schedule for connected relays that have not granted a reservation.
+    /// When to next request a libp2p circuit relay reservation from each connected relay that has not granted one. Peers can reach this
+    /// node through a relay only while it has a reservation there.
     requests: Redial<PeerId>,
-    /// The listener for inbound circuits that belongs to each reservation or pending request, with its relay.
+    /// The libp2p listeners through which peers can reach this node via a relay, each with that relay's peer ID. A listener exists from
+    /// when this node requests a reservation at the relay until the reservation is rejected or ends.
     listeners: Vec<(ListenerId, PeerId)>,
     /// When each reservation was accepted or renewed.
     accepted: BTreeMap<PeerId, Instant>,
@@ -66,7 +70,8 @@ impl Relays {
         }
     }
 
-    /// Records the relay that a configured source resolved to, which may differ from its previous one.
+    /// Records the peer ID and addresses of the relay at position `source` in the configuration, and schedules a dial. This replaces the
+    /// previous entry, because a relay's URL may return a different relay over time.
     pub(crate) fn learn(&mut self, source: usize, relay: RelayInfo, now: Instant) {
         self.dials.begin(relay.id, now);
         if !self.connected.contains_key(&relay.id) {
@@ -90,7 +95,7 @@ impl Relays {
         self.sources.values().map(|relay| relay.id).collect()
     }
 
-    /// When the next dial or request is due.
+    /// Returns when the next relay is due to be dialled or asked for a reservation. `None` if nothing is scheduled.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.dials.next().into_iter().chain(self.requests.next()).min()
     }
@@ -168,12 +173,14 @@ impl Relays {
         self.connected.iter().map(|(id, relay)| (*id, &relay.address))
     }
 
-    /// Schedules a reservation request to this connected relay, unless there is one already.
+    /// Schedules a request for a circuit relay reservation at the connected relay `id`. Does nothing if a request is already scheduled, or
+    /// the reservation has been granted.
     pub(crate) fn reserve(&mut self, id: PeerId, now: Instant) {
         self.requests.begin(id, now);
     }
 
-    /// Returns the relays to which a reservation request is now due.
+    /// Returns the relays that should now be asked for a reservation, which lets peers reach this node through them. Also schedules the
+    /// retries.
     pub(crate) fn take_requests(&mut self, now: Instant) -> Vec<PeerId> {
         let due = self.requests.take_due(now);
         due.into_iter().filter(|id| !self.listeners.iter().any(|(_, pending)| pending == id)).collect()

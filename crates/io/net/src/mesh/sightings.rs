@@ -33,9 +33,10 @@ impl Sighting {
     }
 }
 
-/// Returns the likely public addresses of the `listening` sockets, the most often reported first. `sightings` holds the addresses at which
-/// peers and relays see this node, and only the first IP address from each of them counts. If no external port was reported, assumes that
-/// the router preserves the internal port, as most do.
+/// Returns the likely public addresses of the `listening` sockets, the most often reported first.
+///
+/// `sightings` holds the addresses at which peers and relays see this node. Each peer or relay gets one vote, for the IP address in its
+/// first entry. If it reported no external port, assumes that the router preserves the internal port, as most do.
 pub(super) fn addresses(
     sightings: &[(PeerId, Sighting)],
     listening: &[(Transport, SocketAddr)],
@@ -60,7 +61,8 @@ pub(super) fn addresses(
     by_frequency(voices).into_iter().take(ADDRESSES).collect()
 }
 
-/// Returns the IP address that the most observers report.
+/// Returns this node's public IP address as reported by the most peers and relays, or `None` if there are no reports. Each of them gets one
+/// vote.
 pub(super) fn public_ip(sightings: &[(PeerId, Sighting)]) -> Option<Ipv4Addr> {
     by_frequency(first_of_each(sightings).map(|(_, ip)| ip)).first().copied()
 }

@@ -108,8 +108,9 @@ fn build_swarm(
         .build())
 }
 
-/// Builds the circuit relay server. It serves cluster peers and guests (outside peers that are admitted to a side channel). Visitors, which
-/// connect only briefly to send queries, are refused here. The connection gate rejects everyone else before they reach the relay.
+/// Builds the circuit relay server. It serves cluster peers, and outsiders in a shared task such as a key ceremony. It refuses `visitors`,
+/// which may only connect briefly to ask whether their cluster lock has been replaced. The connection gate rejects everyone else before
+/// they reach the relay.
 ///
 /// Every node acts as a relay, because two peers that can both reach it may be unable to reach each other. The limits allow for a cluster
 /// in which all other nodes depend on this one, and cap what a single peer can use.

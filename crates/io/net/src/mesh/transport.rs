@@ -64,7 +64,8 @@ where
         .boxed())
 }
 
-/// Builds the QUIC transport. QUIC limits a connection's unread bytes itself, so the whole receive window counts against the peer's quota.
+/// Builds the QUIC transport, with a receive window of `window` bytes per connection. QUIC may buffer that much unread data, so each
+/// connection reserves the whole window from the peer's buffer limit in `quotas`. If too little is left, the connection is rejected.
 fn quic(keys: &Keypair, quotas: Quotas, window: usize) -> Secured {
     let mut config = quic::Config::new(keys);
     config.max_connection_data = u32::try_from(window).unwrap_or(u32::MAX);

@@ -10,16 +10,19 @@ use std::task::{Context, Poll, Waker};
 use libp2p::PeerId;
 use parking_lot::Mutex;
 
-/// This module's name in log filters and in the JSON log.
+/// The target that log filters and the JSON log use for this module. It keeps the module's former name, `allowance`, so that existing
+/// filters still work.
 const LOG_TARGET: &str = "net::multiplexer::allowance";
 
-/// The memory overhead of buffering one frame, here and in the multiplexer. Without it, one-byte frames would count as almost free.
+/// The bytes charged to a peer's quota of unread data for each buffered Yamux frame, in addition to its payload. This covers the frame's
+/// memory overhead. Without it, one-byte frames would count as almost free.
 const FRAME_OVERHEAD: usize = 160;
 
 /// A shared handle to a Yamux stream. It becomes `None` when the stream's user drops it, or when it is reset.
 pub(super) type Slot = Arc<Mutex<Option<yamux::Stream>>>;
 
-/// Each connected peer's quota of unread bytes.
+/// Tracks, for each connected peer, how many bytes have arrived from it that this node has not read yet. Every peer has the same limit (its
+/// quota), shared by all its connections.
 #[derive(Clone)]
 pub(crate) struct Quotas {
     limit: usize,
@@ -66,7 +69,8 @@ struct Account {
 struct Unread {
     connection: u64,
     number: u32,
-    /// A shared handle to the Yamux stream. `None` once the stream has been dropped or reset.
+    /// A shared handle to the Yamux stream, through which the stream can be reset if the peer exceeds its buffer limit. `None` once the
+    /// stream has been dropped or reset.
     slot: Option<Slot>,
     lengths: VecDeque<usize>,
     /// How many bytes of the first frame have been read.
@@ -80,8 +84,8 @@ struct Link {
     keys: BTreeMap<u32, u64>,
     /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The number of data bytes in the frame that has just opened an inbound stream. The stream is not tracked yet, so the count waits here
-    /// until `Share::open` registers the stream.
+    /// The number of data bytes in the frame that has just opened an inbound stream. They count towards the peer's quota of unread bytes,
+    /// and are held here until the new stream is registered.
     opening: usize,
     /// True if the last write to the socket would have blocked.
     is_blocked: bool,
@@ -141,8 +145,8 @@ impl Account {
         self.release(stream.bytes);
     }
 
-    /// Resets the open stream with the most unread bytes. Does nothing if the streams that have already ended hold at least as many bytes,
-    /// because those will be freed soon.
+    /// Frees buffer space when the peer is over its limit of unread bytes, by resetting its open stream with the most unread bytes. Does
+    /// nothing if streams that were already dropped or reset hold at least as many bytes, because those will be freed soon.
     fn make_room(&mut self) {
         let ended: usize =
             self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
@@ -156,7 +160,8 @@ impl Account {
 }
 
 impl Quota {
-    /// Creates a standalone quota that is not shared with other connections.
+    /// Creates a quota of `limit` received but unread bytes. Unlike a quota from `Quotas::of`, it is not shared with the peer's other
+    /// connections.
     pub(crate) fn of_its_own(limit: usize) -> Quota {
         Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
@@ -183,7 +188,8 @@ impl Quota {
         Share { quota: self.clone(), key }
     }
 
-    /// Records that `bytes` were read from the stream, and releases the fully read frames from the quota.
+    /// Records that the application has read `bytes` bytes from the stream `key`. A Yamux frame stops counting against the peer's limit of
+    /// unread bytes only once all of it has been read.
     pub(super) fn note_read(&self, key: u64, bytes: usize) {
         let mut account = self.0.lock();
         let Some(stream) = account.streams.get_mut(&key) else { return };
@@ -197,7 +203,8 @@ impl Quota {
         account.release(freed);
     }
 
-    /// Records that the application has dropped the stream with this key.
+    /// Closes the Yamux stream that `key` identifies, because its user has dropped it. The stream is also scheduled for removal from the
+    /// peer's quota of unread bytes.
     pub(super) fn end(&self, key: u64) {
         self.0.lock().end(key);
     }
@@ -208,7 +215,8 @@ impl Quota {
     }
 }
 
-/// A receive window that counts against a quota until it is dropped.
+/// A guard that counts a QUIC connection's whole receive window against the limit on bytes buffered for its peer. Dropping the guard
+/// releases those bytes.
 pub(crate) struct Window {
     quota: Quota,
     bytes: usize,
@@ -222,7 +230,7 @@ impl Drop for Window {
     }
 }
 
-/// One connection's handle to its peer's quota.
+/// One connection's handle to the limit on received but unread bytes, which all connections of the same peer share.
 pub(super) struct Share {
     pub(super) quota: Quota,
     key: u64,
@@ -233,8 +241,10 @@ impl Share {
         self.quota.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
     }
 
-    /// Starts tracking a new stream's unread bytes, and returns the key that identifies the stream in the quota. For an inbound stream, the
-    /// data in the frame that opened it has already arrived, and is counted immediately.
+    /// Starts counting a new stream's unread bytes against the peer's limit, and returns the key that identifies the stream in later calls.
+    /// `number` is the Yamux stream ID, and `slot` is a handle for resetting the stream.
+    ///
+    /// For an inbound stream, the data in the frame that opened it has already arrived, and is counted immediately.
     pub(super) fn open(&self, number: u32, slot: Slot, is_inbound: bool) -> u64 {
         let mut account = self.quota.0.lock();
         let key = account.new_key();
@@ -281,10 +291,11 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Runs `work`, which polls the multiplexer. Then frees the quota of the streams that were dropped or reset before this call.
+    /// Runs `work`, which polls the Yamux connection, and then frees the peer's quota of unread bytes for streams that were dropped or
+    /// reset before this call.
     ///
-    /// The quota is freed only if `work` returns `Pending` and no socket write is blocked. Otherwise the multiplexer may still be buffering
-    /// those streams' data.
+    /// The quota is freed only if `work` returns `Pending` and no socket write is blocked. Otherwise Yamux may still be buffering those
+    /// streams' data, so a later call frees it.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

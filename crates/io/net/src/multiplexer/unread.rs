@@ -1,7 +1,7 @@
-//! Meters the bytes that arrive on a connection and that are read from its streams, for the peer's quota.
+//! Counts the bytes that a peer has sent but that this node has not read from its streams yet, so that their memory use can be limited.
 //!
-//! Yamux lets the remote side send 256 KiB on each new stream up front, and the multiplexer does not expose how much it buffers. So
-//! incoming frame headers are parsed a second time here.
+//! Yamux lets the remote side send 256 KiB on each new stream up front, and does not expose how much it has buffered. So this module parses
+//! the incoming frame headers itself, before Yamux gets them.
 
 use std::io;
 use std::pin::Pin;
@@ -18,7 +18,7 @@ use super::quota::{Quota, Share, Slot};
 /// The size of a Yamux frame header: version (1 byte), type (1), flags (2), stream ID (4) and length (4).
 const HEAD: usize = 12;
 
-/// The Yamux frame type for data. `SYN`, below, is the Yamux flag that opens a stream.
+/// The value of the type byte in a Yamux frame header that marks a data frame. `SYN`, below, is the header flag that opens a stream.
 const DATA: u8 = 0;
 const SYN: u8 = 1;
 
@@ -117,7 +117,8 @@ impl<C> Metered<C> {
         u32::from_be_bytes([0, 1, 2, 3].map(|byte| self.head[at + byte]))
     }
 
-    /// Returns the number of bytes still missing from the header or, once that is complete, from the frame.
+    /// Returns how many more bytes are needed to complete the header of the incoming Yamux frame. Once the header is complete, returns how
+    /// many are needed to complete the frame's data.
     fn missing(&self) -> usize {
         let data = if self.arrived >= HEAD && self.head[1] == DATA { self.number(8) as usize } else { 0 };
         data.saturating_add(HEAD) - self.arrived

@@ -66,7 +66,8 @@ impl LocalPeerInfo {
         change(&mut self.0.lock())
     }
 
-    /// Publishes this node's own information in the peer information metrics.
+    /// Exports this node's own version, nickname and other details under `name`, in the same `app_peerinfo_*` metrics that describe its
+    /// peers.
     pub(crate) fn show(&self, name: &str, metrics: &Metrics) {
         metrics.peer_info.show(name, &self.0.lock(), None);
     }
@@ -78,9 +79,10 @@ impl LocalPeerInfo {
     }
 }
 
-/// Returns the timestamp for this node's next peer info report. Peers order reports by timestamp, so the result is bumped past
-/// `previous_ns` if a coarse clock has not advanced. If the clock was set back, returns `now_ns` unchanged, because peers also compare the
-/// timestamp with their own clocks.
+/// Returns the timestamp for the next report that this node sends its peers about itself. This is normally `now_ns`.
+///
+/// Peers order reports by timestamp, so if `now_ns` equals `previous_ns` or is less than 1 ms behind it, returns `previous_ns + 1`. A
+/// larger step back is not corrected, because peers also use the timestamp to measure this node's clock offset.
 fn next_timestamp(previous_ns: i64, now_ns: i64) -> i64 {
     const MAX_ADJUSTMENT_NS: i64 = 1_000_000;
     if (0..MAX_ADJUSTMENT_NS).contains(&(previous_ns - now_ns)) { previous_ns + 1 } else { now_ns }
@@ -104,8 +106,8 @@ pub(crate) async fn respond(local_info: &LocalPeerInfo, stream: &mut Stream) {
     let _ = local_info.now().write(stream).await;
 }
 
-/// Handles a peer info request, which also contains the sender's own peer info, and forwards that info to the node. A Phalanx peer sends
-/// such a request when its ability to sign changes. Requests from other software are ignored, whatever they contain.
+/// Decodes the information that a peer sends about itself in a peer info request, and emits it as an `Event::PeerAnnouncement`. A Phalanx
+/// peer sends such a request when its ability to sign changes. A request that does not state this ability, such as Charon's, is ignored.
 pub(crate) async fn receive_announcement(
     decoder: &Decoder,
     peer: PeerIndex,

@@ -66,7 +66,8 @@ impl Exchange {
         self.received.lock()
     }
 
-    /// Keeps the first priorities that a peer sends for a slot.
+    /// Stores a peer's ranked lists of supported versions, protocols and proposal types. If the peer has already sent lists for the same
+    /// slot, the new ones are ignored.
     fn keep(&self, from: PeerIndex, received: SignedPriorities) {
         let mut all = self.received();
         let of_peer = all.entry(from).or_default();
@@ -106,8 +107,8 @@ impl Exchange {
         Ok(())
     }
 
-    /// Sends this node's preference lists (versions, protocols and proposal types) for the slot to all peers. Returns this node's lists and
-    /// those of the peers that respond within `max_wait`.
+    /// Sends this node's priorities for `slot` to all peers. These are ranked lists of the versions, protocols and block types (builder or
+    /// locally built) that the node supports. Returns this node's priorities and those of the peers that respond within `max_wait`.
     pub(crate) async fn with(
         &self,
         peers: &BTreeMap<PeerIndex, Requester>,
@@ -168,7 +169,8 @@ impl Exchange {
     }
 }
 
-/// Builds this node's priorities for versions, protocols and proposal types, under Charon's topic names.
+/// Builds this node's ranked lists of supported versions, protocols and proposal types. Charon's priority protocol calls each list a topic.
+/// If `takes_builders` is true, builder blocks are listed ahead of locally built ones, and otherwise they are left out.
 fn topics(takes_builders: bool) -> Vec<Topic> {
     let topic = |topic: &str, priorities| Topic { topic: topic.to_owned(), priorities };
     let versions = (0..=LATEST_MINOR_VERSION).rev().map(|minor| format!("v1.{minor}"));

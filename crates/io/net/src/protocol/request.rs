@@ -19,7 +19,7 @@ use crate::metrics::Metrics;
 use crate::send::{SendError, stream_error};
 use crate::streams::Control;
 
-/// Sends requests of one class to one peer.
+/// Sends one kind of request (`Class`), such as peer info requests, to one peer, and reads the responses.
 #[derive(Clone)]
 pub(crate) struct Requester {
     pub(crate) peer: PeerIndex,

@@ -1,7 +1,8 @@
-//! The rollback check between Phalanx nodes (docs/protocol/rollback-check.md): a node queries its peers for what they have seen it sign.
+//! The rollback check (docs/protocol/rollback-check.md), which detects an outdated slashing DB. A node queries its Phalanx peers for the
+//! highest epochs and slot that they have seen it sign.
 //!
-//! The response is sent on the query's stream. If an operator runs two nodes with one key, the peer is connected to both, and only that
-//! stream identifies the node that sent the query.
+//! The response goes back on the query's own stream. If an operator runs two nodes with the same peer ID, a new stream could reach the one
+//! that did not ask.
 
 use duty::{WatermarkQuery, WatermarkReply};
 use libp2p::Stream;
@@ -22,19 +23,20 @@ use crate::streams::OpenError;
 /// Maximum number of pending queries to one peer.
 const MAX_PENDING: usize = 8;
 
-/// The reason why a rollback check query got no valid response.
+/// Why a peer gave no valid response when asked for the highest epochs and slot (the watermarks) that it has seen this node sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatermarkQueryError {
-    /// The peer does not speak the protocol.
+    /// The peer does not support the libp2p protocol for these queries, for example because it runs Charon.
     #[error("the peer does not support {}", Class::Watermarks.id())]
     Unsupported,
-    /// The query got no valid response. A timeout or an invalid response is also reported as a peer fault. A connection failure is not, and
-    /// neither is having too many queries pending.
+    /// The query timed out, the response was invalid, the connection failed, or too many queries to this peer were pending. The first two
+    /// cases count as the peer's fault, and are also reported as an `Event::Fault`.
     #[error("the peer did not respond")]
     Failed,
 }
 
-/// Queues a peer's query for the node, and sends back the node's response.
+/// Handles a peer's query for the highest epochs and slot that this node has seen that peer sign. Passes the query on as an
+/// `Event::WatermarkQuery`, and writes the resulting reply to `stream`.
 pub(crate) async fn receive(
     decoder: &Decoder,
     from: PeerIndex,

@@ -28,7 +28,8 @@ const REMIND_EVERY: Duration = Duration::from_secs(3600);
 /// A resolved relay source: its index in the configuration, and the relay's peer ID and addresses.
 pub(crate) type SourceResult = (usize, RelayInfo);
 
-/// The configured relays: those whose addresses are already known, and a channel of lookup results for the others.
+/// The peer IDs and addresses of the configured relays. Relays configured by multiaddr are in `known`. Relays configured by URL are polled
+/// over HTTP, and the results arrive on `responses`.
 pub(crate) struct Queries {
     pub(crate) known: Vec<SourceResult>,
     pub(crate) responses: mpsc::Receiver<SourceResult>,

@@ -1,4 +1,4 @@
-//! The stream behaviour's connection handler, which negotiates the streams of one connection.
+//! The libp2p `ConnectionHandler` for `streams::Behaviour`. It negotiates the inbound and outbound streams of one connection.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -30,7 +30,7 @@ pub(crate) struct Handler {
     subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
     traffic: TrafficRecorder,
-    /// Timeout for an inbound stream to negotiate its protocol and get one of the peer's stream slots.
+    /// Timeout for an inbound stream to negotiate its protocol. It includes any wait while the peer is at its limit of open streams.
     inbound_timeout: Duration,
     /// Timeout for an outbound stream to negotiate its protocol.
     outbound_timeout: Duration,
@@ -148,8 +148,8 @@ fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
     }
 }
 
-/// The inbound stream upgrade. It accepts any of our protocols once the peer has a free stream slot, and passes subprotocol streams to
-/// their subprotocol.
+/// The inbound stream upgrade. It accepts any supported protocol, and waits while the peer is at its limit of open streams. Streams for a
+/// task that borrows the connection, such as a key ceremony, go to `Subprotocols::accept` instead, which has its own limits.
 pub(crate) struct Accept {
     peer: PeerId,
     subprotocols: Subprotocols,

@@ -21,21 +21,22 @@ use super::{Control, Inbound, OpenError, Slot};
 pub(super) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/lane/1");
 
 const ACCEPTED: u8 = 0;
-/// The status byte that rejects an inbound stream as unknown. Either the requested side channel is not open, or it does not allow this
-/// protocol or this peer.
+/// The status byte that rejects an inbound stream as unknown. Either no subprotocol (a named group of streams, such as a key ceremony's) is
+/// registered under the requested name, or it does not allow this protocol or this peer.
 const UNKNOWN: u8 = 1;
 const BUSY: u8 = 2;
 
-/// Maximum inbound streams per peer in one side channel. A key ceremony uses up to 32 parallel streams for per-validator messages, and a
-/// dozen for other messages.
+/// Maximum inbound streams per peer in one subprotocol, such as that of a key ceremony. A ceremony uses up to 32 parallel streams for
+/// per-validator messages, and a dozen for other messages.
 const SLOTS_PER_SUBPROTOCOL: usize = 48;
-/// Maximum inbound streams per peer across all subprotocols. Together with the duty streams, this stays below a QUIC connection's limit of
-/// 256.
+/// Maximum inbound streams per peer, in total for all tasks that borrow the node's connections (subprotocols), such as key ceremonies. With
+/// the default of 128 for the node's own protocols (`Limits::streams_per_peer`), this stays below a QUIC connection's limit of 256 streams.
 const SLOTS_PER_PEER: usize = 104;
 /// Maximum number of outbound streams that are waiting for the peer to accept or reject them, per subprotocol and peer.
 const OPENING: usize = 16;
 
-/// The open subprotocols of a host. Clones share them.
+/// The registry that routes inbound streams by name to the tasks that borrow the node's connections, such as a key ceremony. Each task's
+/// group of streams is a subprotocol. Clones share the registry.
 #[derive(Clone, Default)]
 pub(crate) struct Subprotocols(Arc<Mutex<BTreeMap<String, Entrance>>>);
 
@@ -47,7 +48,8 @@ struct Entrance {
 }
 
 impl Subprotocols {
-    /// Registers a subprotocol in which `peers` may open streams for `protocols`. Returns the receiver of those streams.
+    /// Starts accepting the streams that `peers` open for `protocols` under the subprotocol name `name`. The name identifies one task, such
+    /// as a key ceremony. Returns the receiver of those streams.
     pub(crate) fn open(
         &self,
         name: &str,
@@ -73,8 +75,10 @@ impl Subprotocols {
         self.0.lock().remove(name);
     }
 
-    /// Passes an inbound stream to its subprotocol, or rejects it. Never waits for a free stream slot, because duty streams would then
-    /// queue behind it.
+    /// Reads the name at the start of an inbound stream, and passes the stream to the task registered under that name, such as a key
+    /// ceremony. Rejects the stream if the name, protocol or peer is unknown.
+    ///
+    /// Also rejects it if the peer is at its limit of open streams. Waiting instead would hold up the streams that carry duty messages.
     pub(super) async fn accept(self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
         let subprotocol = read_name(&mut stream).await?;
         let protocol = read_name(&mut stream).await?;
@@ -112,7 +116,8 @@ impl Subprotocols {
     }
 }
 
-/// Opens the streams of one subprotocol.
+/// Opens outbound streams for one task that borrows the node's connections, such as a key ceremony. Each stream starts with the name of the
+/// task's subprotocol, so that the peer can route it.
 pub(super) struct Opener {
     name: String,
     opening: BTreeMap<PeerId, Semaphore>,
@@ -125,8 +130,8 @@ impl Opener {
         Opener { name: name.to_owned(), opening, deadline }
     }
 
-    /// Opens a stream to `peer` inside this subprotocol, which is a side channel with its own set of stream protocols. Tries `protocols` in
-    /// order, and uses the first that the peer accepts.
+    /// Opens a stream to `peer`, and addresses it to the task that the peer has registered under this opener's name, such as a key
+    /// ceremony. Tries `protocols` in order, and uses the first that the peer accepts.
     pub(super) async fn open(
         &self,
         control: &Control,

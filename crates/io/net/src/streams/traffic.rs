@@ -7,19 +7,19 @@ use libp2p::swarm::ConnectionId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The messages that have arrived on one connection since the driver last polled.
+/// The timing of the messages that have arrived on one connection since the last call to `Traffic::take`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrivals {
     /// When the latest message arrived.
     pub(crate) latest: Instant,
-    /// When the newest of the streams that carried these messages was opened.
+    /// The opening time of the newest stream that has delivered a message on this connection since the last poll.
     pub(crate) newest_stream: Instant,
 }
 
-/// Records which connections have received messages since the swarm driver last polled.
+/// Records which connections have received messages since the last call to `take`.
 ///
-/// Each entry has two times. The arrival of the latest message shows whether the connection needs pings. The opening of the newest stream
-/// that carried a message shows which connection the peer currently sends on.
+/// A recent message proves that a connection works, so it needs no pings. The connection with the most recently opened stream is taken to
+/// be the one that the peer currently sends on.
 #[derive(Clone, Default)]
 pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
 

@@ -212,9 +212,10 @@ fn open(path: &Path, flags: OFlags, mode: u32) -> Result<OwnedFd, Errno> {
     Ok(file)
 }
 
-/// Connects to a local socket without blocking, so that an unresponsive service cannot stall the broker.
+/// Connects to the Unix socket at `path` on behalf of the sandboxed process. Does not block, so that an unresponsive service cannot stall
+/// this process.
 ///
-/// The confined process cannot redirect the returned socket, because a connected stream cannot be connected again.
+/// The sandboxed process cannot use the returned socket to reach another path, because a connected stream socket cannot be connected again.
 fn connect(path: &Path) -> Result<OwnedFd, Errno> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;

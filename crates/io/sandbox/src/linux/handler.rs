@@ -26,7 +26,7 @@ const FROM_FILTER: c_int = 1;
 /// The descriptors that the signal handler needs.
 struct Descriptors {
     working_directory: OwnedFd,
-    /// The socket to the broker.
+    /// The socket to the broker, the unsandboxed process that checks and performs file operations for this one.
     broker: OwnedFd,
 }
 
@@ -217,8 +217,8 @@ fn record_denial(call: c_long) {
     REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
 }
 
-/// Opens a file. For read-only access, this process first tries to open the file itself, and falls back to the broker only if that is
-/// denied.
+/// Opens a file by asking the broker, the unsandboxed process that checks and performs file operations for this one. For read-only access,
+/// first tries to open the file directly, and asks the broker only if that is denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     let Descriptors { working_directory, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
     if flags as c_int & MODIFYING_FLAGS == 0 {
@@ -248,11 +248,11 @@ fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// Emulates a `connect` that the filter has trapped. Seccomp cannot read the address, so the filter catches Unix socket paths by trapping
-/// every address that is longer than an IP socket address.
+/// Emulates a `connect` call that the seccomp filter has trapped. The filter is meant to catch Unix sockets, but it can see only an
+/// address's length. So it traps every address that is longer than an IP socket address.
 ///
-/// For a Unix socket, the broker connects, and its connection replaces `socket`. Any other address is treated as an IP address followed by
-/// unused bytes, and is connected directly.
+/// For a Unix socket, the unsandboxed broker process makes the connection, which then replaces `socket`. Any other address is treated as an
+/// IP address in an oversized buffer, and is connected directly.
 fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
     if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {
@@ -288,7 +288,8 @@ fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Err
     }
 }
 
-/// Sends a request to the broker and waits for the response. Returns the descriptor that the response carries, if any.
+/// Asks the broker, the unsandboxed process that serves this one, to perform a file or socket operation, and waits for the result. Returns
+/// the file descriptor that the response carries, if any.
 fn call_broker(
     operation: u32,
     numbers: [usize; 2],

@@ -15,9 +15,9 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags,
 };
 
-/// Opens the request's path. The arguments are the flags and the mode.
+/// The operation code with which the sandboxed process asks to open a file. The request carries the path, the `open` flags and the mode.
 pub(super) const OPEN: u32 = 1;
-/// Deletes the file at the request's path.
+/// The operation code with which the sandboxed process asks to delete a file. The request carries the path.
 pub(super) const DELETE: u32 = 2;
 /// Renames the request's first path to its second path.
 pub(super) const RENAME: u32 = 3;

@@ -13,7 +13,8 @@ use std::io;
 use std::ptr::null_mut;
 use std::time::Duration;
 
-/// How often the parent has to call [`send_pulse`].
+/// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process assumes that its
+/// parent is suspended, and suspends itself too.
 pub const PULSE: Duration = Duration::from_secs(1);
 
 /// After this many missed heartbeats (*pulses*) in a row, the process assumes that its parent is suspended, and suspends itself too. The
@@ -32,8 +33,8 @@ fn sigcont_only() -> libc::sigset_t {
     }
 }
 
-/// Blocks the *pulse*, a `SIGCONT` that the parent process sends periodically. A blocked pulse stays pending until the watchdog thread
-/// takes it. New threads inherit the signal mask.
+/// Blocks `SIGCONT`, which the parent process sends as a heartbeat (the pulse). The signal then stays pending for the watchdog thread,
+/// which suspends this process if the heartbeats stop. New threads inherit the signal mask.
 pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &sigcont_only(), null_mut()) } {

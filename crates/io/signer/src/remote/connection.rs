@@ -31,8 +31,8 @@ pub(super) struct Connection {
     /// The modification times of the certificate files from which `http` was built.
     files_changed: RwLock<Changes>,
     places: Semaphore,
-    /// Limits the concurrent requests that bypass the connection pool. Retries do that, to get a fresh connection. Pooled requests are
-    /// limited by `places` instead, so retries can proceed even if stuck requests hold all of its permits.
+    /// Limits concurrent retries, which bypass the connection pool to get a fresh connection. It is separate from `places`, the semaphore
+    /// for pooled requests, so that stuck pooled requests cannot block retries.
     places_for_new: Semaphore,
 }
 

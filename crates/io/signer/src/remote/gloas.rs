@@ -27,8 +27,8 @@ const NOBODY: PublicKeyBytes = infinity_key();
 /// The timeout for each probe request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The padding, in bytes, of the test request that checks whether a remote signer accepts Gloas execution payloads. A real payload is sent
-/// to the signer in full, and its JSON is twice its binary size.
+/// The bytes of padding added to a test request, to check that a remote signer accepts requests as large as a Gloas execution payload. A
+/// real payload is sent to the signer in full, as JSON that is twice its binary size.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
 /// How long to skip the request size test after a remote signer has passed it. The test sends a request that is padded to the size of a
@@ -44,7 +44,7 @@ pub enum GloasSupport {
     Lacks(BTreeSet<&'static str>),
     /// The signer rejects requests as large as an execution payload.
     LimitsSize,
-    /// The signer's response is inconclusive.
+    /// The signer's response to the test requests, or the lack of one, does not show whether it supports Gloas.
     Unknown {
         /// The HTTP status, if a response arrived in time.
         status: Option<u16>,
@@ -54,12 +54,13 @@ pub enum GloasSupport {
 /// The record of how a signer has responded to earlier Gloas requests and probes.
 #[derive(Debug, Default)]
 pub(super) struct Experience {
-    /// For each kind of Gloas message, the outcome of the latest actual signing request, as opposed to a probe. An outcome is kept until
-    /// the node reads it.
+    /// For each kind of Gloas message, the outcome of the latest signing request for a duty. Test requests do not count.
+    /// `RemoteSigner::take_gloas_responses` returns the outcomes and empties this map.
     responses: BTreeMap<&'static str, GloasSupport>,
     /// When the signer last accepted a probe request that was padded to the size of a real execution payload.
     took_padding_at: Option<Instant>,
-    /// The Gloas message kinds for which the signer signed the latest request. Only requests for duties count, not test requests.
+    /// The kinds of Gloas message that the signer has signed for a duty. A kind is removed if the signer later rejects it as unsupported or
+    /// too large. Test requests do not count.
     signed: BTreeSet<&'static str>,
     /// True if a probe (a set of test requests) has found that the signer supports Gloas, and the signer has not rejected a probe's
     /// requests since.
@@ -67,7 +68,8 @@ pub(super) struct Experience {
 }
 
 impl Experience {
-    /// Records the HTTP status of the response to a real signing request.
+    /// Records what the HTTP status of a signing request for a duty shows about the signer's support for the Gloas message type `kind`. An
+    /// inconclusive status is ignored. Do not call this for test requests.
     pub(super) fn note(&mut self, kind: &'static str, status: u16) {
         let shown = match status {
             200 => GloasSupport::Complete,
@@ -87,8 +89,9 @@ impl Experience {
         self.responses.insert(kind, shown);
     }
 
-    /// Combines `probed`, the result of the test requests for Gloas support, with what the signer has signed for duties. Those signatures
-    /// prove support even if the signer rejects the test key or the dummy messages.
+    /// Returns the remote signer's Gloas support, based on `probed` and on the Gloas messages that it has really signed. `probed` is the
+    /// result of sending it dummy requests for a key that no signer holds. Real signatures prove support even if the signer rejects those
+    /// dummy requests.
     fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
         let is_rejected = matches!(
             probed,
@@ -123,7 +126,8 @@ impl RemoteSigner {
         std::mem::take(&mut self.gloas.lock().responses)
     }
 
-    /// Sends the probe's sample messages one at a time, so that a hanging signer ties up only one of the connections that duties need.
+    /// Tests the signer's Gloas support by sending it a dummy signing request for each kind of message. The requests go one at a time, so
+    /// that a hanging signer ties up only one of the connections that duties need.
     async fn send_samples(&self, spec: &Spec, epoch: Epoch) -> GloasSupport {
         let messages =
             OrderedMessage::all(samples(spec, epoch).map(|message| (GroupKey(NOBODY), message)), spec);
@@ -167,7 +171,8 @@ impl RemoteSigner {
         }
     }
 
-    /// Sends a signing request for a key that no signer holds. Returns the HTTP status, if a response arrives in time.
+    /// Sends a test signing request for a key that no signer holds, so that nothing gets signed. A signer that understands the request
+    /// responds with 404. Returns the HTTP status, or `None` if no response arrives in time.
     async fn request_for_unknown_key(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
         let response = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
@@ -181,7 +186,8 @@ const fn infinity_key() -> PublicKeyBytes {
     PublicKeyBytes(bytes)
 }
 
-/// Returns the probe's sample messages. The first exists in every fork, so a signer that rejects it objects to the key, not to Gloas.
+/// Returns the dummy messages that test a signer's Gloas support. The first is a control: a RANDAO reveal, which exists in every fork. If
+/// the signer rejects even that, the cause is the invalid test key and not Gloas.
 fn samples(spec: &Spec, epoch: Epoch) -> [Message; 7] {
     let slot = spec.first_slot(epoch);
     let validator = ValidatorIndex(0);

@@ -43,7 +43,7 @@ enum Content<'a> {
     AggregationSlot {
         aggregation_slot: OfSlot,
     },
-    /// Superseded by `AggregateAndProofV2`, which not every signer supports.
+    /// The older request type for signing an aggregate attestation. Used for signers that do not support `AggregateAndProofV2`.
     AggregateAndProof {
         aggregate_and_proof: &'a AggregateAndProof,
     },

@@ -21,7 +21,8 @@ const LOG_TARGET: &str = "signer::signers::pursuit";
 /// How long to wait for a signer before sending a hedged request. It is short because, from Gloas on, a block must be ready within three
 /// seconds.
 ///
-/// A slow signer counts as overdue only after 1.5 times the latency of its last signature, if that is longer.
+/// This is also the minimum wait before a signer is marked as slow, which makes the node prefer other signers. That wait is
+/// `max(HEDGE_AFTER, 1.5 * latency of the signer's last signature)`.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
 const BACKOFF: Backoff = Backoff::between_ms(100, 4_000);
@@ -132,7 +133,8 @@ impl WatchedSigner {
         }
     }
 
-    /// Ranks the signer last for a while, unless it has responded to another request since `requested_at`.
+    /// Records a failed or slow request, so that other signers are tried before this one for the duration `REST`. Does nothing if this
+    /// signer has responded to another request since `requested_at`.
     fn note_failure(&self, requested_at: Instant, reason: &str) {
         let mut health = self.health.lock();
         if health.last_response_at >= Some(requested_at) {

@@ -45,7 +45,8 @@ impl NamedBuilders {
 }
 
 impl NamedBuilder {
-    /// Parses a builder. No error repeats the text, because an operator may have pasted an address with a password.
+    /// Parses one builder, written as `URL[,key=KEY]…[,trust=ETH]`. Error messages never quote `text`, because the URL may contain a
+    /// password.
     pub(crate) fn parse(text: &str) -> Result<NamedBuilder, String> {
         let mut parts = bare(text).split(',').map(str::trim);
         let address = parts.next().unwrap_or_default();

@@ -8,7 +8,8 @@ use staking::validator_status::Named;
 
 use super::text::bare;
 
-/// An operator given on the command line: `2`, `anna`, `iron-horse`, or `operator 2 (anna, iron-horse)` as shown in messages.
+/// An operator given on the command line by number (`2`), by chosen nickname (`anna`), or by the peer name derived from the node's key
+/// (`iron-horse`). The full form shown in messages, `operator 2 (anna, iron-horse)`, is accepted too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operator {
     Number(u8),
@@ -51,7 +52,8 @@ pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> 
     }
 }
 
-/// Parses a validator's index, for a flag that cannot resolve a public key.
+/// Parses a validator's index, for a flag such as `--validator-index` that takes only an index. A public key is rejected with an error that
+/// says so.
 pub(crate) fn validator_index(text: &str) -> Result<ValidatorIndex, &'static str> {
     match validator(text) {
         Ok(Named::Index(index)) => Ok(index),

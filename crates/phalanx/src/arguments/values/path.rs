@@ -14,8 +14,12 @@ use error_help::Explanation;
 pub(crate) struct PathToWrite(PathBuf);
 
 impl PathToWrite {
-    /// Returns the path for a new file. If `named` is a directory or `None`, the file is called `usual`. `place` describes how to pass
-    /// another path, for error messages.
+    /// Returns the path for a new output file. Fails if the file already exists, or its directory does not.
+    ///
+    /// `named` is the path that the user gave. If it is a directory, the file is placed there under the default name `usual`. If it is
+    /// `None`, the file is `usual` in the current directory.
+    ///
+    /// `place` completes the error hint "give another path", as in "with --output".
     pub(crate) fn new_file(named: Option<&PathToWrite>, usual: &str, place: &str) -> anyhow::Result<PathBuf> {
         let is_directory = |path: &Path| path.is_dir() || path.as_os_str().as_bytes().ends_with(b"/");
         let path = match named {
@@ -76,7 +80,8 @@ pub(crate) fn at_home(word: &OsString) -> OsString {
     word.clone()
 }
 
-/// Joins `home` and `rest`, and keeps the trailing slash of `written`, which marks a directory.
+/// Expands a path under the home directory. `written` is the path as the user wrote it, such as `~/keys/`, and `rest` is the part after
+/// `~/`. Returns `home` joined with `rest`, and keeps any trailing slash of `written`, because it marks a directory.
 pub(crate) fn whole(home: &Path, rest: &Path, written: &Path) -> PathBuf {
     if written.as_os_str().as_bytes().ends_with(b"/") { home.join(rest).join("") } else { home.join(rest) }
 }

@@ -37,8 +37,11 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
-/// Fails if two builders share a key but differ in `trusted_gwei`, the limit on how much of a promised payment counts towards a bid. A bid
-/// identifies only its key, so the higher limit would apply to both builders, and operators would approve more than they are shown.
+/// Fails if two builders share a public key but have different trust limits. The limit, `trusted_gwei`, caps how much of a builder's
+/// promised but unenforced payment counts towards its bid.
+///
+/// A bid identifies its builder only by key, so the higher limit would apply to both builders. Operators would then approve a higher limit
+/// for one builder than the screen shows.
 fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
     for first in &list.builders {
         for second in &list.builders {

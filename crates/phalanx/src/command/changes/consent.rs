@@ -43,7 +43,8 @@ pub(in crate::command) const SAFE_DIGITS: usize = 32;
 pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
     operators: Vec<String>,
-    /// The lines that describe the change. They do not say which operators join or leave.
+    /// The lines that describe the change to the operator. The lines about joining and departing operators are not stored here, but are
+    /// added when the change is displayed.
     lines: Vec<String>,
     /// For a change of fees, one pair per affected validator: its current registration and its new registration.
     fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
@@ -66,19 +67,20 @@ pub(super) struct CheckedChange {
 pub(in crate::command) struct CheckedSuggestion<'a> {
     pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
-    /// The signed suggestion, if it is new and not yet stored.
+    /// The signed message that suggests this cluster change, if it is new and still has to be stored. `None` if it is already stored.
     pub(super) new: Option<SignedMessage>,
     pub(super) checked: CheckedChange,
 }
 
 impl CheckedSuggestion<'_> {
-    /// Returns the verification code, or `None` if no new operator joins. If the existing operators and the joining operator all see the
-    /// same code, nobody else has used the invitation.
+    /// Returns the verification code for a change that adds an operator, or `None` if nobody joins. The existing operators compare it with
+    /// the code that the invited operator sees. If the codes match, nobody else has used that operator's invitation.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.pending_changes.lock, &self.entry)
     }
 
-    /// Returns the word that the operator must type to approve.
+    /// Returns the word that the operator must type to approve this cluster change. It is usually `yes`, but a risky change has its own
+    /// word, such as `exit`, so that nobody approves it out of habit.
     pub(in crate::command) fn word(&self) -> &'static str {
         self.checked.word(self.entry.content())
     }
@@ -150,7 +152,8 @@ impl CheckedChange {
         }
     }
 
-    /// Prepares to approve a fee change after its review. Opens the signer that will sign the new registrations.
+    /// Prepares a change of fee recipient or gas limit for the operator's approval. The `Review` supplies the description and warnings to
+    /// show. Also loads the signer for this node's key shares, which will sign the new builder registrations.
     pub(super) fn of_fees(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -172,7 +175,8 @@ impl CheckedChange {
         })
     }
 
-    /// Checks the suggested exits against the chain, and loads the key share signer that will sign them.
+    /// Prepares a suggested exit of validators for the operator's approval. Checks the voluntary exits against the chain, and loads the
+    /// keystores or remote signers that will sign them with this node's key shares.
     pub(super) fn of_exits(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -193,7 +197,8 @@ impl CheckedChange {
         })
     }
 
-    /// Checks a suggestion to create exit files, and opens the signer for those exits. The suggestion's author will receive the files.
+    /// Checks an operator's request for exit files: pre-signed voluntary exits that are not broadcast now, and that only the requesting
+    /// operator receives. Also loads the keystores or remote signers that will sign them with this node's key shares.
     pub(super) fn of_exit_files(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -254,7 +259,7 @@ impl CheckedChange {
         Ok(checked)
     }
 
-    /// Adds the lines, warnings and notes for a change that adds validators.
+    /// Fills in the description, warnings and notes that the operator sees before approving a change that adds validators.
     fn describe_new_validators(
         &mut self,
         pending_changes: &PendingChanges<'_>,
@@ -411,8 +416,11 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs the change that the operator has confirmed. If there is a `new_suggestion`, stores it. If the change needs this operator's
-    /// approval, also stores that approval.
+    /// Signs and stores the suggested cluster change in `entry`, after the operator has said yes to it. `new_suggestion` is the message
+    /// that suggests the change, and is given only if this operator is starting the change now.
+    ///
+    /// If the change needs this operator's approval, stores a signed approval, with the partial signatures for any exits or registrations
+    /// in the change.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
@@ -464,8 +472,10 @@ impl CheckedChange {
         }
     }
 
-    /// Signs the exits or registrations of this change with the node's key shares. If the change produces exit files, the signatures are
-    /// encrypted to the author of the suggestion.
+    /// Signs the voluntary exits or validator registrations in a cluster change with this node's key shares.
+    ///
+    /// One kind of change gives the operator who suggested it pre-signed exits to keep (exit files). For that kind, the signatures are
+    /// encrypted so that only that operator can read them.
     fn sign(
         &self,
         pending_changes: &PendingChanges<'_>,

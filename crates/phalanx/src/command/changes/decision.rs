@@ -1,4 +1,5 @@
-//! `phalanx approve`, `decline` and `retract`.
+//! The commands that decide on a suggested cluster change. `phalanx approve` and `decline` accept or reject it, and `retract` lets its
+//! author withdraw it.
 
 use std::process::ExitCode;
 
@@ -16,7 +17,7 @@ use crate::arguments::{Approve, Approver, Decline};
 use crate::errors::Help;
 use crate::terminal;
 
-/// Shows a suggestion, prompts for confirmation, and approves it.
+/// Shows a suggested cluster change, prompts for confirmation, and approves it.
 pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&approver.node)?;
     let none = match PendingInvitation::unused(&pending_changes.stored) {
@@ -57,8 +58,9 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     Ok(ExitCode::SUCCESS)
 }
 
-/// Checks and returns the suggestions that await this operator's approval and pass the `is_meant` filter. The filter is called for every
-/// suggestion that the node knows.
+/// Validates and returns the suggested cluster changes that await this operator's approval and pass the `is_meant` filter.
+///
+/// The filter is called for every change that the node knows, including those that do not await approval.
 pub(in crate::command) fn waiting<'a>(
     approver: &'a Approver,
     is_meant: &mut dyn FnMut(&Entry) -> bool,
@@ -87,7 +89,7 @@ pub(in crate::command) fn waiting<'a>(
     entries.map(check).collect()
 }
 
-/// Declines a suggestion, even if this operator has already approved it.
+/// Declines a suggested cluster change, even if this operator has already approved it.
 pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let fits = |pool: &SuggestionPool, entry: &Entry| {

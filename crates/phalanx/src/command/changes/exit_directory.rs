@@ -23,7 +23,8 @@ const MAX_BYTES: usize = 16 << 10;
 enum Found {
     Nothing,
     Plain(SignedVoluntaryExit),
-    /// A file that is encrypted, or that only another user can read.
+    /// The exit file exists, but is encrypted or readable only by another user. Its content cannot be checked, so it is assumed to be
+    /// valid.
     Protected,
     Foreign,
 }

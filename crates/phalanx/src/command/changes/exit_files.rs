@@ -1,6 +1,7 @@
-//! `phalanx suggest exit-files`: the cluster pre-signs exits, and only this operator receives them.
+//! `phalanx suggest exit-files`: asks the cluster to pre-sign voluntary exits, which only this operator receives and saves as files.
 //!
-//! The command derives its progress from the node's suggestions and the output directory, so rerunning it resumes after any interruption.
+//! Rerunning the command resumes it after any interruption. It works out what is left to do from the requests stored on the node and the
+//! files in the output directory.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -29,20 +30,23 @@ use crate::command::exit;
 use crate::errors::Help;
 use crate::terminal;
 
-/// The progress of collecting one cluster's exit files.
+/// The progress of saving one cluster's pre-signed voluntary exits as files.
 pub(in crate::command) struct Progress<'a> {
-    /// How many files the command has just written.
+    /// How many files with pre-signed exits this run of `phalanx suggest exit-files` has just written.
     pub(in crate::command) written: usize,
     pub(in crate::command) next: Next<'a>,
 }
 
 /// The next step in collecting a cluster's exit files.
 pub(in crate::command) enum Next<'a> {
-    /// Nothing is left to do. The directory has `held` exit files for this cluster, and no other validator is currently eligible for one.
+    /// Nothing is left to do. The output directory has `held` pre-signed exits for this cluster. Any selected validator without one has no
+    /// validator index yet, or is already exiting or exited.
     Nothing { held: usize },
-    /// This operator has already requested the exit files, and the other operators have yet to approve. `text` gives the details.
+    /// This operator has already requested the pre-signed exits, and is waiting for the other operators to approve request `id`. `text`
+    /// describes the next steps for the user.
     Wait { id: Id, text: String },
-    /// A request for the missing exit files has been drafted, and this operator has to approve it.
+    /// The command has drafted a request to the cluster for the pre-signed exits that are still missing. This operator has to approve the
+    /// draft.
     Approve(Box<CheckedSuggestion<'a>>),
 }
 
@@ -113,8 +117,14 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     }
 }
 
-/// Writes the exit files that this operator requested earlier, if enough other operators have signed. Then prepares a new request, still to
-/// be approved, for the validators that have no exit file.
+/// Does the next step of `phalanx suggest exit-files`, which asks the other operators to pre-sign voluntary exits for this operator.
+///
+/// If an earlier request now has enough signatures, its exits are written to files. The result holds the number of files written, and what
+/// comes next:
+///
+/// - `Next::Wait`: the earlier request still lacks signatures.
+/// - `Next::Approve`: some validators still need a file. Holds a new request for them, which this operator has to confirm.
+/// - `Next::Nothing`: there is nothing more to request.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let flags = &arguments.common;
     let directory = &*arguments.directory;
@@ -176,7 +186,8 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }
 
-/// Returns this operator's open request for exit files, if it was made on this machine and its files have not been written yet.
+/// Returns this operator's pending request that the cluster pre-sign exits (`phalanx suggest exit-files`). Only a request that was made on
+/// this machine, and whose exits have not been written to files yet, counts.
 fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     let is_own = |entry: &&Entry| {
         entry.author == pending_changes.pool().me()
@@ -186,8 +197,8 @@ fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     pending_changes.pool().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
-/// Fails if `earlier`, an open request for exit files, covers validators outside `wanted`. This prevents writing an exit file for a
-/// validator that the operator did not select.
+/// Fails if `earlier`, this operator's pending request for pre-signed exits, covers validators outside `wanted`. The command resumes that
+/// request, so it would otherwise write signed exits for validators that the operator did not select this time.
 fn require_same_request(
     pending_changes: &PendingChanges<'_>,
     earlier: &Entry,
@@ -207,7 +218,8 @@ fn require_same_request(
     Ok(())
 }
 
-/// Combines the released signatures into complete exits. Returns `None` if too few operators have released valid signatures.
+/// Decrypts the partial signatures that the operators have sent for the request `entry`, and combines them into signed voluntary exits.
+/// Returns `None` if too few operators have sent valid signatures.
 fn combine(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
@@ -263,7 +275,8 @@ fn combine(
     ))
 }
 
-/// Records that this operator holds exit files for these validators, including files written by an earlier release.
+/// Records that this operator holds pre-signed exit files for the validators in `held`, including files written by an earlier release. The
+/// node keeps this record to show who may be able to exit each validator.
 fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
     let mut exits = Vec::new();
     for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {
@@ -272,7 +285,10 @@ fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, 
     exit::record::note(pending_changes.node, Holder::Operator(pending_changes.key.public_key()), &exits);
 }
 
-/// Notifies the other operators that the suggestion is complete.
+/// Marks `entry`, this operator's request for pre-signed exits, as complete. Call this after the exits have been written to files.
+///
+/// The requester holds back its own encrypted signatures until it has the files. This sends them, which the peers take as the signal that
+/// the request is complete.
 fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Result<()> {
     let own = pending_changes.stored.held_signatures(entry.id)?;
     let _claim = pending_changes.claim()?;
@@ -283,8 +299,10 @@ fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Re
     Ok(())
 }
 
-/// Loads or creates the key that decrypts the signatures which other operators send for exit files. The sandboxed node process cannot read
-/// this key, so an attacker who takes over that process cannot obtain the signed exits.
+/// Loads or creates this operator's decryption key for pre-signed exits. The other operators encrypt their partial exit signatures to this
+/// key.
+///
+/// The sandboxed node process cannot read the key, so an attacker who takes over that process cannot obtain the signed exits.
 fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> {
     let path: PathBuf = pending_changes.node.data().path(names::EXIT_FILES_KEY);
     if !path.exists() {

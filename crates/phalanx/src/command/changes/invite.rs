@@ -1,4 +1,5 @@
-//! `phalanx suggest replace-operator` and `add-operator`. The node serves an invitation, and suggests adding the operator who uses it.
+//! `phalanx suggest replace-operator` and `add-operator`. Both create an invitation, a secret string with which a new operator connects to
+//! this node. The node then suggests to the existing operators that they admit the new one.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -58,7 +59,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
 pub(in crate::command) struct Invited<'a> {
     pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,
-    /// The expected change, with a placeholder for the joining operator.
+    /// The cluster change that this invitation should lead to. It has a placeholder for the joining operator, who is not known yet.
     example: reconfiguration::Content,
 }
 
@@ -119,14 +120,17 @@ impl<'a> Invited<'a> {
         self.pending.line.clone().unwrap_or_default()
     }
 
-    /// Waits until the joining operator has used the invitation, and returns the hash of the resulting suggestion.
+    /// Waits until the joining operator has used the invitation. Returns the hex-encoded hash of the suggested cluster change that would
+    /// admit that operator.
     pub(in crate::command) fn joined(mut self) -> anyhow::Result<String> {
         Ok(joined(&mut self.pending_changes, &self.pending, &self.example)?.id.hex())
     }
 }
 
-/// Returns the pending invitation, if it is still usable. Fails if it is for a different change, because a node has one invitation at a
-/// time.
+/// Returns the invitation that this node has already issued for a joining operator, if it is still usable.
+///
+/// `replaces` is the position of the operator to replace, or `None` to add an operator. Fails if the existing invitation was issued for a
+/// different value, because a node has one invitation at a time.
 fn waiting(
     pending_changes: &PendingChanges<'_>,
     replaces: Option<u8>,
@@ -146,8 +150,8 @@ fn waiting(
     Ok(pending)
 }
 
-/// Waits until the running node has completed the pending invitation for a joining operator, by adding its network addresses. Returns that
-/// invitation.
+/// Waits until the running node has added its own network addresses to the newly stored invitation, so that the joining operator can
+/// connect to it. Returns the invitation.
 fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInvitation> {
     let until = Instant::now() + OPENING;
     loop {
@@ -170,15 +174,18 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
     }
 }
 
-/// Returns true if the two changes differ only in their joining operators.
+/// Returns true if two cluster changes are of the same kind and remove the same operators. The operators that they add are not compared.
 fn is_alike(one: &reconfiguration::Content, other: &reconfiguration::Content) -> bool {
     let mut operators = (0..=u8::MAX).map(qbft::PeerIndex);
     std::mem::discriminant(one) == std::mem::discriminant(other)
         && operators.all(|operator| one.removes(operator) == other.removes(operator))
 }
 
-/// Waits until the running node has created the suggested change that adds the joining operator, and returns it. Fails unless it matches
-/// `example`, the change that the invitation was issued for, because a compromised node could report any change.
+/// Waits until a new operator has used the invitation, and the running node has asked the cluster to admit them. Returns that request,
+/// which the existing operators have to approve.
+///
+/// Fails unless it matches `example`, the cluster change that the invitation was issued for, because a compromised node could report any
+/// change.
 fn joined(
     pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,

@@ -1,4 +1,4 @@
-//! `phalanx changes`.
+//! `phalanx changes`: lists the cluster changes that operators have suggested.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;

@@ -44,7 +44,8 @@ impl Nicknames {
         }
     }
 
-    /// Replaces each operator label in `text` with the name from [`Nicknames::person`].
+    /// Replaces each reference to an operator in `text`, such as `operator 2` or `operator 2 (anna, iron-horse)`, with that operator's
+    /// nickname. As in [`Nicknames::person`], an operator without a usable nickname is shown by number.
     pub(in crate::command) fn apply(&self, text: &str) -> String {
         const WORD: &str = "operator ";
         let lower = text.to_ascii_lowercase();

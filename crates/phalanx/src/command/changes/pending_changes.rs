@@ -20,7 +20,7 @@ use crate::command::fee_recipient::registrations_in_effect;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// How long a command waits for a suggestion that may not have reached the node yet.
+/// How long a command such as `phalanx approve` waits for another operator's suggested cluster change to reach this node.
 const ARRIVAL: Duration = Duration::from_secs(5);
 
 /// The timeout for fetching nicknames from the node. Commands also work without them.
@@ -52,7 +52,8 @@ fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     in_effect
 }
 
-/// A node's cluster lock and stored suggestions, opened by a command.
+/// What a command such as `phalanx approve` loads from a node's files: the cluster lock, the node's identity key, and the cluster changes
+/// that operators have suggested.
 pub(super) struct PendingChanges<'a> {
     pub(super) node: &'a NodeFiles,
     pub(super) lock: Arc<Lock>,
@@ -90,7 +91,8 @@ impl<'a> PendingChanges<'a> {
         self.runtime.block_on(self.ledger().is_node_running())
     }
 
-    /// Fetches the operators' labels with their nicknames, which only the running node knows. Returns an empty list if it does not respond.
+    /// Fetches each operator's display name (number and nickname) from the running node, since only it knows the nicknames. Returns an
+    /// empty list if the node does not respond.
     pub(super) fn operators(&self, running: &RunningNode) -> Vec<String> {
         self.operators.get_or_init(|| self.operators_to_contact(running)).clone()
     }
@@ -167,7 +169,10 @@ impl<'a> PendingChanges<'a> {
         )
     }
 
-    /// Fails if the next cluster lock already exists, unless `content` is an exit, which the shares of any lock can sign.
+    /// Fails if a completed cluster change has already produced a new cluster lock, which cancels the other changes suggested under the
+    /// current one.
+    ///
+    /// Always succeeds if `content` is a validator exit, because an exit is valid whether old or new key shares sign it.
     pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
         if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }
@@ -256,7 +261,8 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
     )
 }
 
-/// Returns a message for a node whose new key shares have not taken effect yet, such as a joining operator's node.
+/// Returns a message saying that the node is idle until the epoch in which its new key shares take effect, as on a joining operator's node.
+/// Returns `None` if the node has no such unused shares.
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
     let shares = node.data().node_state().unused_shares(node.lock().ok()?.lock_hash)?;
     Some(format!(

@@ -1,5 +1,7 @@
-//! Formats suggestions for the operator. All text is generated from numbers, keys and addresses. The only text that the author controls is
-//! its nickname, which follows the operator number.
+//! Formats suggested cluster changes for the operator to review.
+//!
+//! The operator who suggests a change cannot add free text: the description is generated from numbers, keys and addresses. The one
+//! exception is that operator's nickname, which is always shown with their operator number.
 
 use cluster::words::count;
 use cluster::{Lock, OperatorName, shown_address, utc_time};
@@ -44,7 +46,8 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
 }
 
-/// Returns the addresses and builders in a change, which its title omits.
+/// Returns display lines for the details that a suggested cluster change's one-line title omits: fee recipients, gas limits, withdrawal
+/// addresses or builder names. Empty for a change that has none of these.
 pub(super) fn named_values(content: &Content) -> Vec<String> {
     match content {
         Content::Fees { groups, .. } => {
@@ -78,7 +81,7 @@ pub(super) fn named_values(content: &Content) -> Vec<String> {
     }
 }
 
-/// Returns true if the suggestion is awaiting approvals or being executed.
+/// Returns true if this suggested cluster change is awaiting approvals or being executed.
 pub(super) fn is_open(entry: &Entry) -> bool {
     matches!(entry.state(unix_now()), State::Open | State::Agreed)
 }
@@ -118,7 +121,8 @@ pub(super) fn number(lock: &Lock, entry: &Entry) -> Option<String> {
     if entry.content().newcomers(lock).is_empty() { None } else { Some(fingerprint(&entry.id.0)) }
 }
 
-/// Formats the verification code, with instructions for comparing it.
+/// Formats `number`, the verification code for a change that brings in a new operator. The text tells all operators to compare the code
+/// with each other by phone or in person.
 pub(in crate::command) fn comparison(number: &str) -> String {
     format!(
         "This verification code covers the cluster, the change and the joining operator's key. All operators, including the joining \

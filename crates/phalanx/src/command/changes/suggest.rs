@@ -1,4 +1,5 @@
-//! `phalanx suggest`: turns the command's arguments into a suggestion.
+//! `phalanx suggest`: turns the command's arguments into a suggested cluster change, such as a new fee recipient, for the operators to
+//! approve.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,13 +21,13 @@ use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
-/// The result of preparing a cluster change that the operator has requested. It says whether the operator must approve a suggestion, wait,
-/// or do nothing.
+/// The result of preparing a cluster change that the operator has requested. It says whether the operator must approve the change, wait for
+/// the rest of the cluster, or do nothing.
 pub(in crate::command) enum Draft<'a> {
-    /// The operator has to approve this suggestion.
+    /// The suggested cluster change has been checked, and now needs this operator's approval.
     Approve(Box<CheckedSuggestion<'a>>),
-    /// An existing suggestion, `id`, makes the same change and needs nothing more from this operator. `text` says what the suggestion is
-    /// waiting for.
+    /// The same cluster change has already been suggested under `id`, and needs nothing more from this operator. `text` tells the operator
+    /// what the change is waiting for.
     Wait { id: Id, text: String },
     /// The cluster has already made this change, as the error explains. Only `phalanx fleet` treats this as success.
     Needless(anyhow::Error),
@@ -40,7 +41,8 @@ pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>)
     present != BuilderList::default() && present.builders == new.builders
 }
 
-/// Drafts and checks a change that has no joining operator, without storing anything.
+/// Drafts and checks the cluster change that `arguments` request, without storing anything. Fails for adding or replacing an operator and
+/// for requesting pre-signed exit files, which have their own code paths.
 pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>> {
     match arguments {
         Suggest::FeeRecipient { address, gas_limit, validators, common } => {
@@ -73,8 +75,8 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
     }
 }
 
-/// Prepares `content` as a new suggested cluster change, for this operator to approve. If the operator has already requested the same
-/// change, continues with that one instead.
+/// Prepares the cluster change in `content` for this operator to approve. If the operator has already suggested or approved the same
+/// change, returns the next step for that earlier request instead of creating a duplicate.
 fn submit_unless_repeated<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
@@ -112,8 +114,10 @@ fn go_on_with<'a>(
     Ok(Draft::Approve(Box::new(CheckedSuggestion { pending_changes, entry, new: None, checked })))
 }
 
-/// Signs and checks a new suggestion, but stores nothing until the operator confirms. The suggestion pool's rules are checked first,
-/// because the other checks may take minutes.
+/// Builds, signs and checks the message that suggests the cluster change `content` to the other operators. Nothing is stored until the
+/// operator confirms.
+///
+/// The message's validity and its conflicts with other pending changes are checked before `check` runs, because `check` may take minutes.
 pub(super) fn submit<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,

@@ -1,5 +1,7 @@
-//! Finds the operators who have signed an exit by approving it as a cluster change (`phalanx approve`). The engine never sees these
-//! signatures, so `phalanx exit list` reads them here.
+//! Finds the operators who have approved an exit from `phalanx suggest exit`. Approving it with `phalanx approve` also signs the exit with
+//! the operator's key share.
+//!
+//! These signatures bypass the node's duty engine, which tracks other partial exits. So `phalanx exit list` reads them here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +21,8 @@ pub(in crate::command) struct SuggestedExit {
     pub(in crate::command) shares: BTreeSet<u8>,
 }
 
-/// Returns each validator's suggested exit. If it has several, picks the one with the most approvals.
+/// Returns the exits proposed with `phalanx suggest exit`, by validator, with the operators who have approved each. If several proposals
+/// cover a validator, picks the one that the most operators have approved.
 pub(in crate::command) fn suggested_exits(
     node: &NodeFiles,
 ) -> anyhow::Result<BTreeMap<GroupKey, SuggestedExit>> {

@@ -53,8 +53,9 @@ fn grade(finding: &Finding) -> Grade {
     }
 }
 
-/// Selects the problems to show, each once. A symptom is a finding that the fix for another finding also resolves. Symptoms are hidden,
-/// except that a failing symptom is shown if all failures are symptoms. So the output always explains the exit code.
+/// Selects the problems to show. Symptoms, which are findings that the fix for another finding also resolves, are normally hidden.
+///
+/// If every FAIL finding is a symptom, those findings are shown anyway. Otherwise the command would exit with an error and show no failure.
 fn problems(findings: &[Finding]) -> Vec<&Finding> {
     let worst_cause = findings.iter().filter(|it| !it.is_symptom).map(grade).min().unwrap_or(Grade::Ok);
     let is_shown = |it: &&Finding| match grade(it) {
@@ -65,7 +66,8 @@ fn problems(findings: &[Finding]) -> Vec<&Finding> {
     findings.iter().filter(is_shown).collect()
 }
 
-/// Returns the text that each subject's row shows when it has no problem.
+/// Returns a short summary for each topic of `phalanx check`, such as keys or peers. The topic's row in the output shows it if the topic
+/// has no problem.
 fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     let mut briefs: BTreeMap<Topic, Vec<&str>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| !finding.brief.is_empty()) {
@@ -74,10 +76,11 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     briefs.into_iter().map(|(topic, parts)| (topic, parts.join(", ")))
 }
 
-/// Formats a finding as a label followed by its text. The label is omitted if it would only repeat the name of the table row.
+/// Formats a finding as `Label: message`. Omits the label if it would only repeat the topic, such as "Keys", that starts the same output
+/// line.
 ///
-/// The label is normally the finding's title. Some titles are mapped to clearer labels here, because renaming them would change the
-/// `subject` field of the JSON output.
+/// The label is normally `finding.title`, capitalised. Some titles are mapped to clearer labels here, because renaming them would change
+/// the `subject` field of the JSON output.
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"

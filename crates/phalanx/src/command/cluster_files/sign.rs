@@ -14,7 +14,8 @@ use super::wallets::{self, WalletVerifier};
 use crate::arguments::{ClusterMerge, ClusterSign, ClusterTypedData};
 use crate::terminal;
 
-/// Adds a wallet's signatures to a definition.
+/// Implements `phalanx cluster sign`: adds signatures from an operator's or the creator's Ethereum wallet to a cluster definition file.
+/// They are either made with a wallet key file or passed as arguments.
 pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     let mut definition = read(&arguments.file)?;
     let runtime = crate::environment::runtime()?;
@@ -28,7 +29,8 @@ pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     write(&arguments.file, definition, &signed, &verifier)
 }
 
-/// Prints the typed data that the wallets have to sign.
+/// Prints the EIP-712 typed data that the creator and the operators of a cluster sign with their Ethereum wallets, to approve its cluster
+/// definition.
 pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCode> {
     let definition = read(&arguments.file)?;
     let network = wallets::network(&definition, &arguments.testnet)?;
@@ -74,7 +76,8 @@ fn read(path: &Path) -> anyhow::Result<Definition> {
     Ok(definition)
 }
 
-/// Writes the definition and lists the wallets that have not signed yet.
+/// Writes the cluster definition to `path`. Prints which wallet signatures were just added (`signed`), and which of the creator's and
+/// operators' wallets still have to sign the definition.
 fn write(
     path: &Path,
     definition: Definition,
@@ -115,7 +118,10 @@ fn sign_with(
     Ok(signed)
 }
 
-/// Inserts each signature into every field of the definition for which it is valid. Returns the fields that were filled.
+/// Adds hex-encoded wallet signatures to the cluster definition. Each signature field there expects a given wallet to sign a given message,
+/// so a signature goes into every field for which it verifies.
+///
+/// Returns the fields that were filled. Fails if a signature matches none.
 async fn put_in(
     definition: &mut Definition,
     verifier: &WalletVerifier,

@@ -91,7 +91,7 @@ fn operator(name: &OperatorName, operator: &OperatorEntry) -> Vec<String> {
     lines
 }
 
-/// Describes whether a signature is present, without checking it as `verify` does.
+/// Returns "not signed" if `signature` is empty, and otherwise "signed". Does not check that the signature is valid.
 fn signed(signature: &[u8]) -> &'static str {
     if signature.is_empty() { "not signed" } else { "signed" }
 }

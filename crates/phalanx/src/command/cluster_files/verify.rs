@@ -1,4 +1,5 @@
-//! `phalanx cluster verify`.
+//! `phalanx cluster verify`: checks that a cluster definition or cluster lock file is valid, including its hashes, signatures, threshold
+//! and addresses.
 
 use std::process::ExitCode;
 
@@ -15,7 +16,8 @@ const UNREADABLE: u8 = 2;
 /// The name of a check and its result.
 type Finding = (String, Result<(), String>);
 
-/// Runs all checks and prints their results.
+/// Validates a cluster definition or cluster lock file, and prints OK or FAIL for each check, such as of the hashes or signatures. The exit
+/// code is 1 if a check fails, and 2 if the file cannot be read.
 pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
     let runtime = crate::environment::runtime()?;
     let file = match runtime.block_on(cluster_files::load_cluster_file(&super::source(

@@ -1,4 +1,5 @@
-//! Verifies the signatures of wallets, with an execution node if one is given.
+//! Verifies that the operators and the creator have signed a cluster definition with their Ethereum wallets. Signatures from smart contract
+//! wallets can be verified only if an execution node is given.
 
 use anyhow::bail;
 use cluster::{Definition, Error, Network, WalletClaim};
@@ -32,7 +33,8 @@ impl WalletVerifier {
         WalletVerifier { network, contracts: None }
     }
 
-    /// Returns true if the wallet has signed the claim's message.
+    /// Returns true if `claim` holds a valid signature of its message by the wallet that it names. A smart-contract wallet's signature is
+    /// only accepted if an execution node is configured to verify it.
     pub(super) async fn accepts(&self, claim: &WalletClaim<'_>) -> anyhow::Result<bool> {
         let Some(wallet) = claim.wallet else { return Ok(false) };
         if claim.signature.is_empty() || claim.is_by_key(self.network.chain_id) {
@@ -60,7 +62,8 @@ impl WalletVerifier {
     }
 }
 
-/// Checks that every required wallet has signed.
+/// Checks that a cluster definition has valid wallet signatures from its operators and its creator, as far as it requires them. Either all
+/// operators must have signed, or none.
 pub(in crate::command) async fn require_signed(
     definition: &Definition,
     wallets: &Wallets,

@@ -136,7 +136,8 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
     warnings
 }
 
-/// Fails if any of `keys` is a key share in the cluster lock at `path`. Succeeds if there is no such lock.
+/// Fails if the cluster lock at `path` lists any of `keys` as the public key of a key share, because only full validator keys may be split.
+/// Succeeds if `path` does not exist.
 fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow::Result<()> {
     if !path.exists() {
         return Ok(());

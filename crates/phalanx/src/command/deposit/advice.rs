@@ -24,7 +24,7 @@ pub(super) const POOLS: &str = "If a pool or contract makes the deposits, do not
 /// also has non-Lido validators.
 const LIDO_DIRECTORY: &str = "lido";
 
-/// The audience of the deposit advice, which determines its wording.
+/// Who the deposit instructions are shown to. The wording depends on whether that person is expected to make the deposits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) enum Reader {
     /// The operator who created the cluster with `phalanx up`. The advice tells this operator to make the deposits.
@@ -36,7 +36,8 @@ pub(in crate::command) enum Reader {
     Requester,
 }
 
-/// Returns a warning not to use the deposit files until `phalanx deposit check` says so. Every command that writes deposit files prints it.
+/// Returns a warning not to use the deposit files yet. The operator should first start the nodes and run `phalanx deposit check`, which
+/// checks the chain and says what to deposit. Every command that writes deposit files prints this warning.
 pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     let text = if lido::withdrawal_addresses(definition).all(lido::is_vault) {
         "Once the nodes are running, `phalanx deposit check` will tell you when to upload the keys to Lido."
@@ -54,13 +55,15 @@ pub(in crate::command) fn with_lido_warning(definition: &Definition, text: Strin
     }
 }
 
-/// Removes the deposit files that were written the last time Phalanx listed the missing deposits. Those deposits may have been made since.
+/// Deletes the files that Phalanx last wrote for the deposits that were still missing. Those deposits may have been made since, so reusing
+/// the files could deposit twice.
 pub(in crate::command) fn remove_remaining(data: &Path) {
     // Mostly there are none.
     let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
 }
 
-/// Formats the deposit advice. `problems` lists beacon node problems, and `data` is the directory that contains the lock.
+/// Formats instructions on which deposits are still needed and how to make them, worded for `reader`. `problems` lists beacon node
+/// problems. `data` is the directory that contains the cluster lock, where this also replaces the files for the missing deposits.
 pub(in crate::command) fn advice_text(
     advice: &Advice,
     lock: &Lock,
@@ -168,8 +171,10 @@ fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
     advised.as_ref().is_ok_and(Advice::needs_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
-/// Returns the "backups first" message that replaces any advice to deposit, while the operators in `lacking` report that they have no
-/// backup.
+/// Returns a warning not to deposit until every operator has backed up their key shares. It is shown instead of the deposit instructions.
+///
+/// `lacking` lists the operators who report that they have no backup. Returns `None` if it is empty, or if `advised` would not lead the
+/// user to deposit.
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],

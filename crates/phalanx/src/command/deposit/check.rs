@@ -1,4 +1,4 @@
-//! `phalanx deposit check`.
+//! `phalanx deposit check`: checks the nodes and the chain, and tells the operator which deposits to make, if any.
 
 use std::process::ExitCode;
 
@@ -14,7 +14,8 @@ use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Prints what has to be deposited, or uploaded to Lido. Fails if neither should be done now.
+/// Prints which deposits to make. For Lido validators, which Lido funds, it prints which keys to upload to Lido instead. Exits with a
+/// failure code if there is nothing to deposit or upload, or if it is not safe to do so yet.
 pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     lock.verify_all_but_wallets()

@@ -1,4 +1,4 @@
-//! `phalanx deposit combine`.
+//! `phalanx deposit combine`: combines the operators' partial deposit signatures into deposit files for the launchpad.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -41,7 +41,10 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns what the user must know before submitting the deposit files. This command does not check the chain.
+/// Returns the notes to show before the user submits the deposit files: the withdrawal addresses, and any warnings about them.
+///
+/// This command does not look for earlier deposits on chain, so the notes refer the user to `phalanx deposit check`. That advice is omitted
+/// if all validators withdraw to a Lido vault.
 fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     let signed: BTreeSet<_> =
         deposits.iter().map(|deposit| (deposit.pubkey, deposit.withdrawal_credentials)).collect();
@@ -70,7 +73,7 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     lines.join("\n")
 }
 
-/// Reads all files and verifies every signature.
+/// Reads the operators' files of partially signed deposits, and verifies each signature against the public key of its key share.
 fn gather(files: &[PathBuf], keys: &KeyTable, network: &Network) -> anyhow::Result<Gathered<DepositMessage>> {
     let mut gathered = Gathered::new();
     for path in files {

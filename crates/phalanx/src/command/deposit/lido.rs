@@ -8,23 +8,25 @@ use cluster::{GroupKey, Lock};
 use diagnosis::lido;
 use eth::DepositData;
 
-/// The missing deposits, split into those that the user makes and those that Lido makes.
+/// The deposits that the cluster's validators still need, split by who pays: the user, or the Lido staking protocol for its own validators.
 pub(super) struct Split {
-    /// The missing deposits that the user has to make, which are those of the validators that do not withdraw to a Lido vault.
+    /// The outstanding deposits that the user of `phalanx deposit` has to fund. Excludes the validators that withdraw to a Lido vault,
+    /// because Lido funds those.
     pub(super) own: Advice,
     /// How many Lido validators have no deposit yet. Their keys have to be uploaded to Lido.
     pub(super) to_upload: usize,
     /// The deposit data to upload to Lido. These are the cluster lock's entries for the Lido validators that have no deposit yet.
     pub(super) uploads: Vec<DepositData>,
-    /// Validators that nobody should fund: a Lido validator with a partial deposit, or one that withdraws to the wrong vault.
+    /// Validators that withdraw to a Lido vault, but that nobody should fund. Either an earlier deposit was too small and needs a top-up,
+    /// or the vault is not Lido's withdrawal vault on this network.
     pub(super) stranded: Vec<GroupKey>,
 }
 
 impl Split {
-    /// Splits `advice`, the list of missing deposits, into the deposits that the user makes and those that Lido makes.
+    /// Splits the missing deposits in `advice` by who makes them: the user, or Lido for validators that withdraw to a Lido vault.
     ///
-    /// The split uses the withdrawal addresses in the lock. That is safe, because `advice` only exists if every validator that needs a
-    /// deposit has the withdrawal credentials that the lock specifies.
+    /// The withdrawal addresses are taken from the cluster lock. They can be trusted here, because an `Advice` is only created if every
+    /// validator that needs a deposit has the withdrawal credentials that the cluster lock specifies.
     pub(super) fn of(advice: &Advice, lock: &Lock) -> Split {
         let keys = lock.validators.iter().map(|validator| validator.group_key);
         let vaults: BTreeMap<_, _> = keys

@@ -1,4 +1,5 @@
-//! `phalanx deposit sign`.
+//! `phalanx deposit sign`: signs deposits with this node's key shares, and writes the partial signatures to a file for combining with the
+//! other operators' files.
 
 use std::process::ExitCode;
 

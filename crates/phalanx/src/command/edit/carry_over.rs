@@ -47,15 +47,15 @@ fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::
     Ok(())
 }
 
-/// Copies the record of who holds exit signatures from the `old` data directory to the `new` one. Those signatures stay valid after the key
-/// shares are replaced.
+/// Copies the file that records who may hold signatures of voluntary exits, such as an operator with pre-signed exits, from the `old` data
+/// directory to the `new` one. Those signatures stay valid after the key shares are replaced.
 fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let record = exit_record::read(old)?;
     Ok(exit_record::add(new, &record)?)
 }
 
-/// Copies the builder list to the new data directory. `phalanx edit` gives every operator a new directory, so the node could not get the
-/// list from a peer.
+/// Copies the cluster's builder list to the new data directory. A node can normally get a missing list from its peers, but after `phalanx
+/// edit` they all start from new directories too.
 fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let from = old.path(names::BUILDERS);
     let to = new.path(names::BUILDERS);

@@ -1,4 +1,5 @@
-//! `phalanx exit broadcast`.
+//! `phalanx exit broadcast`: reads the operators' partially signed voluntary exits from files, combines them, and publishes the fully
+//! signed exits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

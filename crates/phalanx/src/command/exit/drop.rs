@@ -1,4 +1,5 @@
-//! `phalanx exit drop`.
+//! `phalanx exit drop`: deletes the voluntary exits that this node has stored for the given validators, and stops it from publishing any
+//! that it obtains later.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -126,10 +127,10 @@ fn named(
         .into())
 }
 
-/// Revokes this operator's approval of each suggestion that would sign an exit for one of `keys`, including suggestions for exit files.
-/// Returns one line of output per revoked approval.
+/// Revokes this operator's approval of each suggested cluster change that would sign an exit for one of `keys`. This includes changes that
+/// only save pre-signed exits to files. Returns one line of output per revoked approval.
 ///
-/// A suggestion is skipped if it has ended, or if the node has already sent its partial signatures to its peers.
+/// A change is skipped if it has ended, or if the node has already sent its partial signatures to its peers.
 fn take_back_approvals(stored: &mut StoredPool, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&reconfiguration::Entry| {

@@ -1,4 +1,4 @@
-//! Builds the forecast that an operator sees before signing an exit.
+//! Forecasts how long a voluntary exit will take, and when and where the funds will arrive. The operator sees this before signing the exit.
 
 use cluster::GroupKey;
 use staking::chain_view::ChainView;

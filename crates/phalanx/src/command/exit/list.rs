@@ -1,4 +1,4 @@
-//! `phalanx exit list`.
+//! `phalanx exit list`: lists the cluster's validators, and which operators have signed a voluntary exit for each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -31,8 +31,11 @@ struct Row {
     approvals: Vec<Approval>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
-    /// Descriptions of everyone who may hold signatures for this validator's exit. A holder is an operator with exit files, whoever has the
-    /// files from `phalanx exit sign`, or the cluster's other nodes.
+    /// Descriptions of everyone who may hold signatures for this validator's exit. There are three kinds of holder:
+    ///
+    /// - An operator who has a file with the fully signed exit.
+    /// - Whoever has the partial signatures that `phalanx exit sign` wrote to files.
+    /// - The cluster's other nodes, if this node has sent them its partial signature.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     holders: Vec<String>,
     #[serde(skip)]

@@ -1,5 +1,5 @@
-//! Gives commands access to the record of who has received exit signatures. A damaged record only causes a warning, because it must not
-//! block an exit.
+//! Lets commands read and update the node's record of who has received signatures of voluntary exits, and so may be able to exit a
+//! validator. A damaged record only causes a warning, because it must not block an exit.
 
 use std::collections::BTreeSet;
 
@@ -36,13 +36,16 @@ pub(in crate::command) fn note(node: &NodeFiles, holder: Holder, exits: &[(Group
     }
 }
 
-/// Returns true if an exit file is useful for a validator with this status.
+/// Returns true if a validator with this status is pending, or active and not yet exiting. Only then is a file with a pre-signed exit
+/// useful.
 pub(in crate::command) fn needs_file(status: ValidatorStatus) -> bool {
     use ValidatorStatus::{ActiveOngoing, PendingInitialized, PendingQueued};
     matches!(status, PendingInitialized | PendingQueued | ActiveOngoing)
 }
 
-/// If this operator collects exit files, checks that they have one for every eligible validator.
+/// Checks that this operator has received a pre-signed exit file for every validator that is pending, or active and not yet exiting.
+///
+/// Returns `None` if the operator has never received any, or if the data for the check is unavailable.
 pub(in crate::command) async fn check_exit_files(node: &NodeFiles, endpoints: Endpoints) -> Option<Finding> {
     // Other findings already report a damaged file or an unresponsive beacon node.
     let record = exit_record::read(&node.data()).ok()?;

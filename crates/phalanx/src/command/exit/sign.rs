@@ -1,4 +1,5 @@
-//! `phalanx exit sign`.
+//! `phalanx exit sign`: signs voluntary exits with this operator's key shares, and submits them to the operator's node or writes them to
+//! files.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! Reports on the fee recipients after `phalanx edit` has written the new data directory.
+//! Prints the validators' fee recipients after `phalanx edit` has changed the cluster and written the result to a new data directory. Warns
+//! if the fee recipients there may be out of date.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +11,11 @@ use super::holding::Holding;
 use crate::arguments::EditFlags;
 use crate::terminal;
 
-/// Prints the fee recipients in the directory that `phalanx edit` has created, and warns if they may differ from the cluster's. If
-/// `--overrides-file` was given, also updates that file with any fee recipient changes received from the other operators.
+/// Prints the fee recipients in the new node directory that `phalanx edit` has created by changing the cluster. Warns if that directory may
+/// lack a fee recipient change made since the cluster was created.
+///
+/// If `--overrides-file` is set, also copies the new directory's fee recipient changes into that file, because the node will go on reading
+/// it.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
     let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;

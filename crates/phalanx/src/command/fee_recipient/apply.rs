@@ -1,4 +1,5 @@
-//! `phalanx fee-recipient apply`.
+//! `phalanx fee-recipient apply`: combines the operators' partially signed validator registrations, and saves the result so that the node
+//! uses the new fee recipients and gas limits.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,7 +20,8 @@ use crate::command::lido::Payouts;
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
 
-/// Combines the operators' files and writes the complete registrations where the node reads them.
+/// Combines the operators' partial signatures, from the files that `phalanx fee-recipient sign` wrote, into fully signed builder
+/// registrations. Writes these to the node's overrides file.
 pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
@@ -71,10 +73,11 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the operators' files of partially signed registrations, and verifies every signature.
+/// Reads the operators' files of partially signed builder registrations, and verifies every signature.
 ///
-/// Also returns each validator's earliest `fee_recipients_as_of` timestamp in those files. A gas limit change copies the fee recipient from
-/// an existing registration, and the timestamp shows how old that registration is.
+/// A registration that only changes the gas limit must still name a fee recipient, so it copies that from an existing registration. The
+/// returned map has that existing registration's timestamp for each validator, so that the caller can detect an outdated copy. If the files
+/// disagree, it has the earliest.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,

@@ -13,7 +13,8 @@ use store::fees::{CLOCK_TOLERANCE_S, LastPaid, too_early};
 
 use super::holding::Holding;
 
-/// The maximum number of validators listed under a change. Above it, only their count is shown.
+/// The summary of a fee recipient or gas limit change lists the affected validators' keys only if there are at most this many. Otherwise it
+/// shows only their count.
 const MAX_LISTED: usize = 3;
 
 /// Rejects changes that no owner would want, such as a zero fee recipient or a future timestamp. `now` is in Unix seconds.
@@ -81,11 +82,12 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
 
 /// Rejects a gas limit change that would revert a validator's fee recipient to an old address.
 ///
-/// A registration holds both values, so a gas limit change copies the fee recipient from an existing registration, which may be outdated.
-/// `as_of` has the timestamps of the copied registrations. The change is rejected in two cases:
+/// A registration holds both values, so each of the new `messages` copies its fee recipient from an earlier registration, whose timestamp
+/// is in `as_of`. The copied address is outdated in either of these cases:
 ///
-/// - `holding`, the registrations in this node's files, has a newer one with a different fee recipient.
-/// - `paid`, the running node's record, shows a different fee recipient that is missing from those files.
+/// - This node's stored registrations (`holding`) include a newer one with a different address.
+/// - The node actually sends fees to a different address (`paid`), which is not in the stored registrations either. Those are then missing
+///   a change.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

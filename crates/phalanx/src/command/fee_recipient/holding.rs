@@ -1,4 +1,5 @@
-//! The registrations currently in effect, according to the lock and the operator's overrides file.
+//! Determines each validator's current builder registration, which sets its fee recipient and gas limit. The cluster lock has the original
+//! registrations, and the node's overrides file has the later ones that replace them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ pub(super) struct Holding {
     pub(super) file: PathBuf,
     /// The validators listed in the overrides file, whether or not their entries are valid.
     named: BTreeSet<GroupKey>,
-    /// The reasons why entries in the overrides file are ignored.
+    /// The reasons why entries in `file`, the file of fee recipient and gas limit overrides, are ignored.
     problems: Vec<String>,
 }
 
@@ -35,23 +36,23 @@ impl Holding {
         Ok(Holding { registrations, file, named, problems: early.chain(effective.problems).collect() })
     }
 
-    /// Prints why entries in the overrides file are ignored.
+    /// Prints a warning for each ignored entry in the file of fee recipient and gas limit overrides.
     pub(super) fn warn(&self) {
         self.problems.iter().for_each(|problem| eprintln!("warning: {}: {problem}", self.file.display()));
     }
 
-    /// Returns the registration currently in effect for the same validator as `registration`.
+    /// Returns the current builder registration of the validator that `registration` is for, according to the cluster lock and this node's
+    /// overrides file.
     pub(super) fn of(&self, registration: &ValidatorRegistration) -> Option<&ValidatorRegistration> {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// Finds fee recipient changes that the running node has applied, but that are missing from the lock and from the overrides file
+    /// Finds the fee recipients that the running node uses, but that differ from those in the cluster lock and the overrides file
     /// `self.file`. This happens if the node reads a different overrides file.
     ///
-    /// `paid` is the node's latest record of the fee recipients that it uses. Returns each affected validator with its address from `paid`.
+    /// `paid` is the node's record of the addresses that it uses. Returns each affected validator with its address from that record.
     ///
-    /// If `self.file` was modified after `paid` was recorded, the node may not have reloaded it yet. The validators in the file are then
-    /// skipped.
+    /// If `self.file` is newer than the record, the validators in the file are skipped, because the node may not have reloaded it yet.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
         let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
         let is_missing = |(key, address): &(GroupKey, Address)| {

@@ -22,9 +22,9 @@ use crate::arguments::values::GAS_LIMITS;
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// For a change of only the gas limit, the timestamp of the registration that each validator's fee recipient was copied from. A node
-    /// with a newer registration can then detect that the change would revert the fee recipient. Empty if the change sets the fee
-    /// recipient.
+    /// If only the gas limit changes, each new registration copies its fee recipient from the validator's existing one. This holds the
+    /// timestamp of that existing registration, so that a node with a newer one can detect that the copied address is outdated. Empty if
+    /// the change sets the fee recipient.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
@@ -39,7 +39,8 @@ pub(in crate::command) struct Review {
     pub(in crate::command) is_return: bool,
 }
 
-/// The fee recipients and gas limits that a node knows.
+/// The validators' fee recipients and gas limits, as read from a node's files. Holds both the configured values and the fee recipients that
+/// the node last recorded as being in use.
 pub(in crate::command) struct Fees<'a> {
     lock: &'a Lock,
     holding: Holding,
@@ -93,10 +94,11 @@ impl<'a> Fees<'a> {
         Ok(change)
     }
 
-    /// Reviews a change to the registrations, and rejects it if it must not be signed.
+    /// Checks new builder registrations before they are signed, and returns the summary and warnings to show the operator. Fails if they
+    /// must not be signed.
     ///
-    /// The review warns if the change goes back to an earlier fee recipient, since that may be a mistake. Set `names_address` if this
-    /// operator typed the new fee recipient, which skips that warning.
+    /// One warning is for going back to an earlier fee recipient, which may be a mistake. `names_address` skips that warning. Set it if the
+    /// operator running this command entered the fee recipient themselves.
     pub(in crate::command) fn review(&self, change: &Change, names_address: bool) -> anyhow::Result<Review> {
         let Fees { lock, holding, paid } = self;
         let messages = &change.messages;

@@ -1,4 +1,5 @@
-//! `phalanx fleet backup` and `restore`: a backup of each node, and one file for the fleet itself.
+//! `phalanx fleet backup` and `restore`, for a fleet: one operator's nodes in several clusters. Each node gets its own backup, and one more
+//! file holds the shared settings and the port assignments.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,7 +26,7 @@ use crate::{passphrase, terminal};
 
 const FORMAT: u64 = 1;
 
-/// The maximum size of a settings file.
+/// The maximum size of `fleet.toml`, the settings file that an operator's nodes in several clusters share.
 const SETTINGS_BYTES: usize = 1 << 20;
 
 const PASSWORD_FLAG: &str = "--password-file";
@@ -36,8 +37,8 @@ struct FleetFile {
     format: u64,
     /// The text of `fleet.toml`.
     settings: String,
-    /// Every cluster in the fleet, by name. The value is the number of its assigned set of ports, counted from 1, or `None` if it has no
-    /// ports assigned.
+    /// The names of all clusters in which this operator's fleet has a node. Each value is the 1-based number from which that node's listen
+    /// ports are derived, or `None` if it has no ports assigned.
     clusters: BTreeMap<String, Option<u16>>,
 }
 
@@ -82,7 +83,8 @@ pub(super) fn backup(
     Ok(code)
 }
 
-/// Builds the row for a command whose first output line states its result.
+/// Builds one node's row in the results table from the output of the command run for that node. The row shows the first line of standard
+/// output, and any warnings. Fails if the command failed.
 fn first_line(output: &Output) -> anyhow::Result<Row> {
     ensure!(output.status.success(), failure(output));
     let text = String::from_utf8_lossy(&output.stdout);
@@ -239,8 +241,10 @@ fn unlock(
     Ok(opened.unwrap_or(Err(backup::Error::WrongPassphrase))?)
 }
 
-/// Merges the backup's settings into the fleet's. This machine's settings always win. Settings that only the backup has are added, unless
-/// they would affect nodes that already exist here.
+/// Restores `fleet.toml`, the settings that all nodes in `fleet_dir` share, from the text `backed_up`.
+///
+/// If the file already exists, its values are kept. Settings that only the backup has are then added only if the directory has no nodes
+/// yet, because they would apply to those nodes too.
 fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> {
     let path = fleet_dir.join(fleet::SETTINGS);
     if path.symlink_metadata().is_err() {

@@ -21,7 +21,8 @@ use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
 
-/// A cluster's name, and the command resolved with the settings of that cluster's node.
+/// A cluster's name, and the `phalanx` command to run for this operator's node in that cluster. The command is parsed with that node's data
+/// directory and config files.
 type Resolved = (String, anyhow::Result<Command>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
@@ -90,8 +91,8 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     Ok(outcome.code())
 }
 
-/// The progress that earlier runs of the same `phalanx fleet` command have made on a requested change, with the cluster names grouped by
-/// state.
+/// How far earlier runs of the same `phalanx fleet suggest` command got with a change to several clusters. The clusters' names are listed
+/// by their progress, such as change already suggested or change already made.
 #[derive(Default)]
 struct EarlierWork<'a> {
     new_files: usize,
@@ -105,10 +106,10 @@ struct EarlierWork<'a> {
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Handles the requested change for the cluster `name`. `draft` describes how far that change has got.
+    /// Sorts the cluster `name` by how far the operator's requested change has got there, which `draft` describes.
     ///
-    /// If this operator still has to approve the change, returns its suggestion as the only element. Otherwise returns an empty list, and
-    /// records the cluster as already changed, or as waiting for other operators.
+    /// If this operator still has to approve the change, returns it as the only element. Otherwise returns an empty list, and records the
+    /// cluster as already changed, or as waiting for other operators.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -122,8 +123,10 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Records how many exit files were written for the cluster `name`, and whether more are awaited. Returns the request for further exit
-    /// files, if this operator still has to approve one.
+    /// Records how many files with pre-signed exits were written for the cluster `name`, and whether more are awaited.
+    ///
+    /// The cluster only signs such exits once its operators approve a request for them. If a request still needs this operator's approval,
+    /// returns it as the only element. Otherwise returns an empty list.
     fn note_exit_files(
         &mut self,
         name: &'a str,
@@ -145,7 +148,8 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Prints what earlier runs have already done. Returns true if anything was printed.
+    /// Prints the status of the clusters in which the requested change was already made or suggested before this command, and any exit
+    /// files just written. Returns true if anything was printed.
     fn print(&self) -> anyhow::Result<bool> {
         let groups = [
             (
@@ -211,8 +215,9 @@ fn word_for(operator: &Operator) -> String {
     }
 }
 
-/// Replaces the operator `leaving` in each selected cluster. Each node issues an invitation for the joining operator. Once the joining
-/// operator has used all the invitations, this approves the replacement in each cluster.
+/// Replaces the operator `leaving` in each cluster that `choice` selects. Writes one invitation per cluster to `file`, for the user to send
+/// to the new operator. Then waits for that operator to use the invitations, and asks the user to approve the replacements. With `no_wait`,
+/// or if prompting is not possible, it returns after writing the file.
 fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) -> anyhow::Result<ExitCode> {
     newcomers::require_replaceable(file)?;
     require_unambiguous(leaving, choice)?;
@@ -342,7 +347,8 @@ struct Examined<'a> {
     summary: Summary,
 }
 
-/// Finds what can be approved in each cluster. A cluster that fails is reported, and does not stop the others.
+/// Calls `find` for each cluster to get the suggested cluster change that awaits this operator's approval, and summarises it. A cluster
+/// that fails, or has more than one such change, is reported and does not stop the others.
 fn examine<'a>(
     clusters: &'a [Resolved],
     mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,

@@ -164,8 +164,8 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     rows::show(rows, flags.json)
 }
 
-/// Converts a finding from a node's JSON output into a `Cause`, a problem that can be grouped across clusters. Findings that differ only in
-/// measurements or node directories get the same grouping key.
+/// Converts a problem from one node's JSON output into a `Cause`, so that the same problem in several clusters can be shown once. Problems
+/// count as the same if their texts differ only in measured values or in the name of the node's data directory.
 fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
     let [subject, text] =
         ["subject", "text"].map(|key| nicknames.apply(finding[key].as_str().unwrap_or_default()));

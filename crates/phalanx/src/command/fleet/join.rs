@@ -1,4 +1,7 @@
-//! `phalanx fleet join`: runs `phalanx up` twice for each invitation, first to get the verification code and then to create the keys.
+//! `phalanx fleet join`: joins several running clusters as a new operator, with one invitation (a secret join string) per cluster.
+//!
+//! Runs `phalanx up` twice for each cluster. The first run gets the verification code, a fingerprint that the operators compare. The second
+//! creates the key shares.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +18,8 @@ use crate::command::up::until::{self, Until};
 use crate::fleet::Fleet;
 use crate::terminal;
 
-/// How many nodes compute their verification code concurrently. Each needs 128 MiB.
+/// How many nodes concurrently compute their verification code, the fingerprint that operators compare before a new one joins. Each node
+/// needs 128 MiB for this.
 const NUMBERS_AT_ONCE: usize = 4;
 
 pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow::Result<ExitCode> {
@@ -124,7 +128,8 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     Ok(code)
 }
 
-/// Prints a cluster's parameters, and returns its verification code. Returns `None` if the operator has already confirmed this cluster.
+/// Prints a cluster's parameters from the `output` of `phalanx up`. Returns the cluster's verification code (the "number"), a fingerprint
+/// that the operators compare. Returns `None` if the operator has already confirmed this cluster.
 fn params_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
     ensure!(output.status.success(), fronts::failure(output));
     let said = String::from_utf8_lossy(&output.stdout);

@@ -1,4 +1,5 @@
-//! `phalanx fleet add` and `remove`.
+//! `phalanx fleet add` and `remove`: add a node to a fleet or remove one. A fleet is one operator's nodes in several clusters, managed from
+//! one directory.
 
 use std::net::TcpStream;
 use std::os::unix::fs::DirBuilderExt;
@@ -48,7 +49,7 @@ fn port_for_peers(member: &Member, of_fleet: Ports) -> u16 {
     member.own_addresses_for_peers().first().unwrap_or(&of_fleet.peers()).port()
 }
 
-/// A warning if another node of the fleet listens for peers on the same port.
+/// Returns a warning if `member` has the same P2P port as another of this operator's nodes in `fleet`.
 pub(super) fn shared_port(fleet: &Fleet, member: &Member) -> anyhow::Result<Option<String>> {
     let all = fleet.ports()?;
     let port_of = |one: &Member| Some(port_for_peers(one, *all.get(&one.name)?));
@@ -94,8 +95,10 @@ pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns true if the node may be running. Tries both its monitoring port and its ledger, because a node that is waiting for its beacon
-/// node has no open ledger, and one with other settings may use another port.
+/// Returns true if the node may be running, because something listens on its monitoring port or on the control socket of its slashing DB.
+///
+/// Neither check is enough alone. A node that is waiting for its beacon node has not opened the slashing DB yet, and a node started with
+/// other settings may use another port.
 fn may_run(fleet: &Fleet, member: &Member) -> anyhow::Result<bool> {
     let address = monitoring_address(&member.directory, fleet.ports()?.get(&member.name).copied());
     if address.is_some_and(|address| TcpStream::connect_timeout(&address, TIMEOUT).is_ok()) {

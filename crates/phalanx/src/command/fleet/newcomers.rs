@@ -1,4 +1,5 @@
-//! Lets a new operator join many clusters of a fleet at once, with one file of invitations and a single verification code.
+//! Lets a new operator join many clusters at once. One file carries every cluster's invitation, a secret join string. The operators then
+//! compare a single fingerprint, the verification code, that covers all of the clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,8 +13,8 @@ use crate::{fleet, terminal};
 /// The maximum size of an invitations file. One invitation is under a kilobyte.
 const MAX_BYTES: usize = 4 << 20;
 
-/// Fails if `path` is an existing file that is not in the exact format of [`write_invitations`]. Other files must not be overwritten even
-/// if they contain invitations. A saved message, for example, also contains text that someone wrote.
+/// Fails if `path` is an existing file that is not in the exact format of [`write_invitations`]. Any other file must not be overwritten,
+/// even if it contains invitations, because the rest of its text would be lost.
 pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
     super::require_replaceable(path, "invitations", |path| {
         read_text(path).is_ok_and(|text| as_written(&text).is_some())
@@ -60,8 +61,10 @@ fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     if all.is_empty() { None } else { Some(all) }
 }
 
-/// Finds each invitation in a free-form message, as `phalanx up` does. The last word before an invitation is its cluster's name. An error
-/// includes the line number.
+/// Extracts the invitations (secret strings for joining a cluster) from free-form text, such as an email. Each must be preceded by its
+/// cluster's name, as in `NAME INVITATION`.
+///
+/// Returns the invitations by cluster name, or the line number and reason of the first error.
 fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, String)> {
     let starts: Vec<usize> =
         text.to_ascii_uppercase().match_indices(Invitation::PREFIX).map(|(start, _)| start).collect();
@@ -99,7 +102,8 @@ fn last_word(text: &str) -> &str {
     text.split(is_mark).rfind(|word| !word.is_empty()).unwrap_or_default()
 }
 
-/// Combines several clusters' verification codes into one, regardless of their order. A single code is returned unchanged.
+/// Combines several clusters' verification codes, the fingerprints that operators compare before a new one joins, into one code. Their
+/// order does not matter. A single code is not hashed again, and no codes yield `None`.
 pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String> {
     let numbers: BTreeSet<String> = numbers.into_iter().map(|number| number.replace('-', " ")).collect();
     match numbers.len() {
@@ -110,7 +114,8 @@ pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String
     }
 }
 
-/// Formats the verification code with instructions for comparing it, to be shown before the prompt.
+/// Formats the text shown before the prompt to confirm a joining operator. It asks all operators to compare `number` by phone or in person.
+/// That is the verification code, a fingerprint of the change and the joining operator's key.
 pub(super) fn comparison(number: &str, clusters: usize) -> String {
     format!(
         "This verification code covers the change and the joining operator's key in {}. All operators, including the joining \

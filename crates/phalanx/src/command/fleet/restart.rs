@@ -1,4 +1,5 @@
-//! `phalanx fleet restart`. When signalled to stop, each node waits on its own for a gap between two duties.
+//! `phalanx fleet restart`: restarts this operator's nodes in several clusters, one at a time, through systemd. The command does not time
+//! the restarts, because a node that systemd stops waits for a gap between its duties.
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;

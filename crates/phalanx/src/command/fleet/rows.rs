@@ -20,14 +20,15 @@ pub(super) enum Level {
     Good,
 }
 
-/// A fleet command's result for one node.
+/// One node's result in the table printed by `phalanx fleet`, which runs a command for each of an operator's nodes.
 #[derive(Debug)]
 pub(super) struct Row {
     pub(super) level: Level,
     pub(super) text: String,
     /// The node's problems, worst first.
     pub(super) causes: Vec<Cause>,
-    /// The `--json` output of the single-node command.
+    /// The node's own JSON output, such as that of `phalanx status --json` when the row belongs to `phalanx fleet status`. `Null` if there
+    /// is none.
     pub(super) details: Value,
 }
 
@@ -49,8 +50,8 @@ impl Row {
 /// One reason why a cluster's row in the fleet table is not OK: a problem at that cluster's node, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
-    /// The key for grouping the same problem across clusters. Two problems have the same key even if their `text` differs in a count or a
-    /// time.
+    /// A form of `text` that is used to group the same problem across clusters. It may omit details that vary between nodes, such as counts
+    /// and times.
     pub(super) meaning: String,
     pub(super) text: String,
 }
@@ -76,7 +77,7 @@ pub(super) fn without_counts(text: &str) -> String {
     kept.join(" ")
 }
 
-/// The reason why all fleet commands skip one of the fleet's nodes.
+/// The reason why all `phalanx fleet` commands, which act on an operator's nodes in several clusters, skip one of those nodes.
 pub(super) struct Rejection {
     title: &'static str,
     pub(super) why: String,
@@ -88,7 +89,8 @@ impl Rejection {
     }
 }
 
-/// Returns the members that all fleet commands skip, such as those with a missing directory or a duplicate identity key.
+/// Returns the nodes in `all` that every `phalanx fleet` subcommand must skip, by cluster name and with the reason. A node is skipped if
+/// its directory is missing, or if another node has the same identity key.
 pub(super) fn rejections(all: &[Member]) -> BTreeMap<String, Rejection> {
     let mut rejections = BTreeMap::new();
     let mut by_key: BTreeMap<_, Vec<&str>> = BTreeMap::new();
@@ -129,7 +131,7 @@ pub(super) struct Total {
 
 /// A problem that the nodes of several clusters report.
 struct Shared<'a> {
-    /// The problem as reported by the first cluster in `clusters`.
+    /// The first report of this problem, which represents the reports of all affected clusters. Their texts may differ in details.
     first: &'a Cause,
     clusters: Vec<&'a str>,
     are_texts_equal: bool,

@@ -8,14 +8,16 @@ use cluster::words::count;
 use crate::command::changes::{Consequence, Summary};
 use crate::terminal;
 
-/// One consequence of the changes being approved, and the clusters to which it applies.
+/// One effect of the cluster changes that the operator is asked to approve, such as a new fee recipient, and the clusters in which it
+/// occurs.
 struct Shared<'a> {
     meaning: &'a str,
     clusters: Vec<&'a str>,
     validators: Option<usize>,
 }
 
-/// Formats the approval screen. For each kind of change, lists the affected clusters and then the consequences of the change.
+/// Formats the text that an operator reads before approving changes in several clusters at once. For each type of change, such as adding
+/// validators, it lists the affected clusters and then the effects.
 pub(super) fn page(all: &[(&str, Summary)]) -> String {
     let mut by_kind: BTreeMap<&str, Vec<(&str, &[Consequence])>> = BTreeMap::new();
     for (name, summary) in all {

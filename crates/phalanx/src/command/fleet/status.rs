@@ -37,7 +37,7 @@ struct DefinitionHead {
     threshold: usize,
 }
 
-/// A fleet node whose status can be queried.
+/// One of the operator's nodes, with the monitoring address at which `phalanx fleet status` can query it.
 #[derive(Clone, Copy)]
 pub(super) struct Node {
     address: SocketAddr,
@@ -45,7 +45,8 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// Returns the selected members, each with its node or the reason why it cannot be queried.
+    /// Returns the operator's nodes in the clusters that `choice` names, or in all clusters if it names none. Each comes with a `Node` to
+    /// query, or with a row for the status table that says why it cannot be queried.
     pub(super) fn all(choice: &FleetChoice) -> anyhow::Result<Vec<(Member, Result<Node, Row>)>> {
         let fleet = Fleet::open(&choice.fleet_dir)?;
         let ports = fleet.ports()?;

@@ -1,5 +1,5 @@
-//! Handles the key shares from before a cluster change: implements `phalanx keys drop-former`, and finds the old keystores to convert along
-//! with the current ones.
+//! Handles the old key shares that a node keeps after the cluster has changed, for example by resharing. Implements `phalanx keys
+//! drop-former`, which deletes them, and finds their keystores so that they can be re-encrypted along with the current ones.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +25,8 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     Ok(old_shares.filter(|directory| custody::has_keystores(directory)).collect())
 }
 
-/// Shows what is known about the current key shares, prompts for confirmation, and deletes the old ones.
+/// Deletes the old key shares that are left over from before a cluster change, after prompting for confirmation. If this node is still in
+/// the cluster, it must have been backed up since that change.
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let data = arguments.node.data();

@@ -1,4 +1,5 @@
-//! Parses a line typed at the rehearsal prompt. Rejects anything that could reach a real node, its files or its chain.
+//! Parses a line typed at the prompt of `phalanx rehearsal`, which runs a local test cluster. Rejects anything that could reach a real
+//! node, its files or its chain.
 
 use std::net::SocketAddr;
 
@@ -59,7 +60,8 @@ pub(super) enum Line {
 }
 
 impl Line {
-    /// Parses a line. `chain` holds the addresses of the rehearsal's beacon nodes, which are the only addresses that a command may use.
+    /// Parses a line typed at the prompt of `phalanx rehearsal`, the local test cluster. `chain` holds the addresses of its mock beacon
+    /// nodes, which are the only network addresses that a command may use.
     pub(super) fn parse(text: &str, chain: &[SocketAddr]) -> anyhow::Result<Line> {
         let words: Vec<&str> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
         Ok(match words[..] {
@@ -163,8 +165,12 @@ fn require_inside(word: &str, chain: &[SocketAddr]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns true if `part` cannot refer to a file or service outside the rehearsal. Every service address contains a colon, so plain words
-/// are safe. An empty value or `null` is unsafe: it resets a flag to its default, which may point to a real node on this machine.
+/// Returns true if `part`, a piece of a command-line argument split at `=` and `,`, cannot refer to anything outside the local test
+/// cluster.
+///
+/// Plain words, relative paths without `..`, and the mock beacon node addresses in `chain` are allowed. Any other URL or `host:port` is
+/// rejected, because it contains a colon. So is an empty value or `null`: it resets a flag to its default, which may point to a real node
+/// on this machine.
 fn stays_inside(part: &str, chain: &[SocketAddr]) -> bool {
     let is_plain = part.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     let is_unset = part.is_empty() || part.eq_ignore_ascii_case("null");

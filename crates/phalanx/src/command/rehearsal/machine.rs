@@ -100,7 +100,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The node's directory.
+    /// Returns the data directory of the node on this simulated machine.
     pub(super) fn data(&self) -> PathBuf {
         self.home.join(".charon")
     }

@@ -1,4 +1,5 @@
-//! Simulates the other operators of a rehearsal. They run the same commands as people would, each on their own machine.
+//! Simulates the operators other than the user in the local test cluster of `phalanx rehearsal`. They run the same commands as people
+//! would. Each has a simulated machine, which is a separate directory and set of ports on this computer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,7 +13,8 @@ use super::machine::{self, Machine};
 use super::process::Process;
 use super::scene::Scene;
 
-/// The interval at which the nodes' files are polled. Each poll verifies the signatures of all suggestions.
+/// How often the simulated operators check their nodes' files for suggested cluster changes to approve. Each check verifies the signatures
+/// of all those changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The backoff after a simulated operator's command fails. The cause is usually transient, such as a conflict with another pending cluster
 /// change.
@@ -24,13 +26,13 @@ const PASSPHRASE: &str = "passphrase";
 /// A command that a simulated operator is running.
 struct Errand {
     process: Process,
-    /// The command's purpose, as a verb phrase for messages.
+    /// What the simulated operator is trying to do, such as "make a backup". It completes the message "anna failed to …".
     purpose: String,
     /// The message shown to the user when the command succeeds.
     success: Option<String>,
 }
 
-/// The state of one machine's simulated operator.
+/// A simulated operator in the local test cluster: the command that it is running, and its retry state after failures.
 #[derive(Default)]
 struct Operator {
     errand: Option<Errand>,
@@ -41,12 +43,13 @@ struct Operator {
 
 #[derive(Default)]
 pub(super) struct Others {
-    /// The simulated operators, keyed by the position of their machine.
+    /// The simulated operators, keyed by their index in `Scene::machines`.
     operators: BTreeMap<usize, Operator>,
     /// The invitations that a simulated joining operator has already used.
     invitations: BTreeSet<String>,
     looked_at: Option<Instant>,
-    /// Updates that have not been shown to the user yet.
+    /// Messages about the simulated operators that have not been shown to the user yet, such as that one approved a change or that its node
+    /// stopped.
     pub(super) updates: Vec<String>,
     /// Simulated phone calls, in which other operators read out the verification code for the user to compare. They are kept apart from
     /// `updates`, because the user may already be at a prompt that asks for the code.
@@ -99,7 +102,8 @@ impl Others {
 }
 
 impl Operator {
-    /// Advances this operator by one step, and returns any update for the user. An operator whose node is stopped starts no commands.
+    /// Polls this simulated operator: starts its next command if it is idle, or checks whether its current command has finished. Returns
+    /// any message for the user. An operator whose node is stopped starts no commands.
     fn act(&mut self, machine: &Machine) -> anyhow::Result<Option<String>> {
         let Some(errand) = &mut self.errand else {
             if machine.node.is_some() && self.rests_until.is_none_or(|end| end <= Instant::now()) {
@@ -165,7 +169,8 @@ fn invitation(machine: &Machine) -> Option<String> {
     PendingInvitation::unused(&machine.membership()?.1)?.line
 }
 
-/// Extracts the verification code from the log's advice to rerun `phalanx up` with `--accept-terms`.
+/// Extracts the code with which operators verify the cluster configuration. `log` is the output of `phalanx up`, which prints the code in a
+/// hint to rerun with `--accept-terms CODE`.
 fn number_in(log: &str) -> Option<&str> {
     let after = log.split("--accept-terms ").skip(1);
     let mut numbers = after.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit() && c != '-').next());

@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// status`.
 const WARM_UP: Duration = Duration::from_secs(20);
 
-/// Runs a rehearsal until the user quits.
+/// Runs `phalanx rehearsal`: starts a local test chain and a four-node cluster, and executes the user's commands until the user quits.
 pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
     keyboard::listen()?;
     terminal::say("Starting a local chain and a four-node cluster.")?;
@@ -58,7 +58,7 @@ pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
 struct Prompt {
     others: Others,
     scene: Scene,
-    /// The state of the chain as last reported to the user.
+    /// The test chain's report on the validators and their duties, as of the last update shown to the user.
     reported: Verdict,
 }
 
@@ -171,7 +171,8 @@ impl Prompt {
         }
     }
 
-    /// Runs a command on an operator's machine, attached to this terminal.
+    /// Runs a `phalanx` command as `operator`, on that operator's simulated machine, attached to this terminal. If `output` is set, stdout
+    /// goes to that file instead.
     fn command(&mut self, operator: u8, words: &[String], output: Option<String>) -> anyhow::Result<()> {
         let machine = &self.scene.machines[self.scene.find(operator)?];
         let mut command = machine.command(words)?;
@@ -207,7 +208,7 @@ impl Prompt {
         self.wait(has_come).map(drop)
     }
 
-    /// Brings the Gloas fork forward, and waits for it.
+    /// Reschedules the local test chain's Gloas fork to an earlier epoch, and waits until that epoch begins.
     fn fork(&mut self) -> anyhow::Result<()> {
         let chain = &self.scene.chain;
         let epoch = chain.hasten_gloas();

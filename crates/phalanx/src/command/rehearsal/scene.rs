@@ -1,4 +1,5 @@
-//! A rehearsal's whole environment: a chain, and a cluster's machines in a temporary directory.
+//! The local test cluster of `phalanx rehearsal`: a mock chain, and one simulated machine per operator, each in a subdirectory of a
+//! temporary directory.
 
 use std::fs::{self, Permissions};
 use std::net::SocketAddr;
@@ -64,7 +65,8 @@ impl Scene {
         Ok(scene)
     }
 
-    /// Adds a machine without a node.
+    /// Adds a simulated operator machine to the test cluster, with its own home directory, ports and mock beacon node. Does not start
+    /// Phalanx on it.
     pub(super) fn add_machine(&mut self) -> anyhow::Result<&mut Machine> {
         let number = self.machines.len();
         let nickname = NICKNAMES.get(number).map(|name| (*name).to_owned());
@@ -107,10 +109,10 @@ impl Scene {
         Ok(())
     }
 
-    /// Returns the position in `machines` of the operator with this number. Cluster changes renumber operators, so each machine's number is
-    /// read from its own lock.
+    /// Returns the index in `self.machines` of the simulated machine that belongs to operator number `operator`. The two numbers can
+    /// differ, because removing an operator renumbers the others. So the operator number is read from each machine's cluster lock.
     ///
-    /// A replaced operator keeps its number until its node has left, so two machines can match. The first one in `machines` is returned.
+    /// A replaced operator has the same number as its successor until its node has left the cluster. The first match is then returned.
     pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
         let is_it = |machine: &Machine| {
             machine.membership().is_some_and(|(_, stored)| stored.pool.me().0 == operator)

@@ -1,4 +1,4 @@
-//! Chooses the slot duration of a rehearsal's chain.
+//! Chooses the slot duration for the local test chain of `phalanx rehearsal`.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! The messages that a rehearsal shows to the user.
+//! The messages of `phalanx rehearsal`, which lets the user practise with a local test cluster and chain.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -70,7 +70,10 @@ pub(super) fn address_flag(address: SocketAddr) -> String {
     if address.to_string() == REHEARSAL_ADDRESS { String::new() } else { format!(" --address {address}") }
 }
 
-/// Returns the commands that set up a cluster on this machine, on ports that no real node uses by default.
+/// Returns the text shown once the local test chain is running at `address`. It lists the commands with which the user can set up a cluster
+/// on that chain, using ports that no real node uses by default.
+///
+/// `measured` is the result of the benchmark that chose the slot duration, if one ran. It is included in the text.
 pub(super) fn how_to_go_on(
     address: SocketAddr,
     beacon_nodes: &[SocketAddr],
@@ -99,7 +102,8 @@ pub(super) fn how_to_go_on(
     )
 }
 
-/// Describes what has happened on the chain since the `reported` verdict.
+/// Describes what has happened to the validators on the local test chain between two of its reports: `reported`, which the user has already
+/// seen, and `now`.
 pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
     let mut lines = Vec::new();
     let ended = reported.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
@@ -179,7 +183,8 @@ fn noun(duty: Duty) -> &'static str {
     }
 }
 
-/// Counts the validators at each stage, earliest stage first.
+/// Counts the test chain's validators at each stage of the validator lifecycle, such as queued, active or exiting. The earliest stage comes
+/// first.
 pub(super) fn stages(verdict: &Verdict) -> Vec<(Stage, u64)> {
     let known =
         |(name, count): (&String, &u64)| Some((serde_json::from_value(name.as_str().into()).ok()?, *count));

@@ -8,7 +8,8 @@ use qbft::PeerIndex;
 use recording::replay::Step;
 use slashing::Rejection;
 
-/// The missed duties found so far, grouped by reason and by the ledger's rejection code.
+/// The missed duties found so far in a replay, grouped by the reason for the miss. If the slashing DB refused to allow signing, they are
+/// also grouped by its error code.
 #[derive(Default)]
 pub(super) struct Causes {
     groups: BTreeMap<(Reason, Option<&'static str>), Group>,
@@ -19,7 +20,7 @@ struct Group {
     first: Slot,
     latest: Duty,
     by_kind: BTreeMap<DutyKind, usize>,
-    /// The peers whose signature was missing from every duty in this group.
+    /// The peers whose partial signature was missing from every one of the duties that were missed for this cause.
     absent: BTreeSet<PeerIndex>,
 }
 
@@ -50,7 +51,8 @@ impl Causes {
         group.absent.retain(|peer| absent.contains(peer));
     }
 
-    /// Returns one entry per cause, with the most recent last.
+    /// Returns one paragraph per cause of missed duties, with the affected duties and slots, the reason, and the peers that did not sign.
+    /// The cause of the most recent miss comes last.
     pub(super) fn lines(&self) -> Vec<String> {
         let mut groups = Vec::from_iter(&self.groups);
         groups.sort_by_key(|(_, group)| group.latest.slot);

@@ -22,7 +22,11 @@ use crate::arguments::{NodeFiles, SlashingResume};
 use crate::errors::wrong_usage;
 use crate::terminal;
 
-/// Cancels the expiry of this ledger's key shares, or confirms that a restored node's shares are still current.
+/// Runs `phalanx slashing resume`, which lets a node sign again after it has stopped as a precaution.
+///
+/// - `--slashed` lifts a stop that was caused by a slashing.
+/// - `--no-new-shares` declares that no operator has newer key shares. Use it after a failed cluster change, which may have set the current
+///   shares to expire, or after a restore from a backup.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if !arguments.slashed.is_empty() {
         return super::brake::release(arguments);
@@ -76,13 +80,11 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores an archived cluster lock, so that the node can switch to it. Returns true if a lock was restored.
+/// Takes a new cluster lock that adds validators out of the archive, so that the node can switch to it. Returns true if there was one. The
+/// node archived it when peers reported a resharing, and the operator has now declared those reports false.
 ///
-/// Such a lock comes from a pending change that adds validators. The node archived it on receiving proof that its key shares were replaced.
-/// The operator has now declared that proof false.
-///
-/// This must be the command's last step. With the lock restored, a rerun would see a pending change, and would no longer remove the limit
-/// on the key shares' last signing epoch.
+/// Call this last in `phalanx slashing resume`. Once the lock is back, rerunning an interrupted command would no longer cancel the key
+/// shares' expiry.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -98,10 +100,11 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(is_back)
 }
 
-/// Loads the proofs that the node's cluster lock was replaced, and the node's store of suggested changes.
+/// Loads the evidence that the node's cluster lock was replaced, and the cluster changes that operators have suggested. Returns `None` if
+/// neither is stored.
 ///
-/// A proof is a set of operators' signed reports that a change produced a new lock. Release 0.2.0 kept these reports only with the
-/// suggested changes, so any reports found there are added to the proofs.
+/// The evidence consists of messages in which operators sign that a change produced a new lock. Release 0.2.0 stored these messages only
+/// with the suggested changes, so any found there are included.
 fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
@@ -115,8 +118,8 @@ fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, Suggest
     Ok(Some((proofs, pool)))
 }
 
-/// Returns true if this operator approved a suggestion that would replace the cluster lock, and that suggestion has ended without being
-/// completed.
+/// Returns true if this operator approved a suggested change that would have replaced the cluster lock, and that change has ended without
+/// being completed.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let Some((_, pool)) = proofs(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
@@ -128,14 +131,11 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Handles a cluster change that this node abandoned, but that other operators report as completed.
+/// Handles a resharing that this node abandoned, but that other operators report as completed. If the operator confirms that the cluster
+/// still uses the old key shares, marks those reports as void.
 ///
-/// Enough signed reports normally prove that the cluster lock was replaced, which stops this node's key shares from signing. A malicious
-/// peer could send the report that completes this proof long after the others abandoned the change. That must not stop their nodes
-/// permanently.
-///
-/// So this asks the operator to check with the others that the cluster still uses the old shares. If the operator confirms, the reports are
-/// marked as void.
+/// Enough such reports normally stop the old shares from signing for good. Without this override, a malicious peer could stop the other
+/// nodes by sending the last necessary report long after they gave up.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -165,8 +165,10 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Fails if other operators' signed reports prove that the cluster has new key shares. One operator alone cannot override such a proof. The
-/// only exception is if this node abandoned the reported change, which `void_abandoned_replacement` handles.
+/// Fails if enough other operators have signed a statement that the cluster has new key shares.
+///
+/// This node's operator cannot overrule them, unless this node abandoned the change in question. In that case, call
+/// `void_abandoned_replacement` first.
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -177,10 +179,10 @@ fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Permanently aborts the key ceremony that the node started automatically for an approved change. Returns true if there was one.
+/// Permanently aborts the key ceremony that the node started automatically for an approved cluster change. Returns true if there was one.
 ///
-/// A ceremony relies on the ledger to stop the old key shares from signing after a certain epoch. So call this function before removing
-/// that limit.
+/// The slashing DB holds a last signing epoch for the old key shares, so that old and new shares never both sign. Call this function before
+/// removing that epoch, because the ceremony relies on it.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -228,10 +230,13 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if the node is waiting only because it was restored from a backup, and has no unfinished cluster change.
+/// Returns true if a restore from a backup is the only reason why the node is not signing, so there is no unfinished cluster change to
+/// cancel.
 ///
-/// During a change, the ledger records a last signing epoch for the old key shares. If it has one, the change is finished once the node has
-/// the new cluster lock. If it has none, the node must not have started a change.
+/// That means one of two states:
+///
+/// - No change has started, and the key shares are not set to expire.
+/// - The key shares are set to expire, and the node already has the new cluster lock.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());
@@ -242,8 +247,8 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(if has_promised { lock_rotation.next_lock()?.is_some() } else { lock_rotation.suggestion().is_none() })
 }
 
-/// Records the operator's confirmation that a restored node's key shares are still current. Without this confirmation, the node waits until
-/// all peers have confirmed its cluster lock. Works while the node is running.
+/// Records the operator's confirmation that the cluster has not reshared its keys since the backup from which this node was restored.
+/// Without it, the node does not sign until all peers have reported that they use the same cluster lock. Works while the node is running.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {

@@ -38,7 +38,8 @@ struct Earnings {
     last_day: LastDay,
 }
 
-/// Formats the paragraphs of the status screen. Text from the node cannot spill onto other lines.
+/// Formats the paragraphs of the status screen. Strings reported by the node are flattened to one line each, so that they cannot break the
+/// layout.
 pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str) -> Vec<String> {
     let Banner { headline, problems } = Banner::of(status);
     let problems: Vec<String> = problems.iter().map(|it| problem(it, now(status))).collect();

@@ -20,9 +20,10 @@ use crate::terminal;
 
 /// The interval for polling the node's status.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before checking the chain again, if the last check could not yet produce the deposit instructions.
+/// The delay before querying the beacon nodes again, if the last query could not yet determine which deposits the operator has to make.
 const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);
-/// The delay after a chain check that may have fetched the deposit queue, which is tens of megabytes.
+/// The delay before querying the beacon nodes about deposits again, if the last query may have downloaded the deposit queue. The queue is
+/// tens of megabytes.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(120);
 /// How long to wait for all of the cluster's nodes before printing the deposit instructions. After this timeout, the instructions are
 /// printed as soon as enough nodes are online to perform a duty.

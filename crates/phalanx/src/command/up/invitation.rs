@@ -24,7 +24,8 @@ const PIPE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A paste counts as complete after this long without input.
 const PASTE_SILENCE: Duration = Duration::from_millis(300);
 
-/// Reads the invitation for a node that has none yet. Fails if none is given.
+/// Reads the invitation, the secret string for joining a cluster, when the node has no setup in progress. Takes it from the arguments or
+/// standard input, and fails if none is given.
 pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
     let given = named(arguments)
         .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
@@ -33,8 +34,9 @@ pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
         .help(format!("pass the invitation as an argument, or add --new to create a cluster. {RESTORE}"))?
 }
 
-/// Returns the invitation, if any, that was passed as an argument or on standard input. This is for a node whose setup has already begun,
-/// as a cluster's creator or as an invitee. Never prompts.
+/// Returns the invitation to join a cluster, if one was passed as an argument or piped to standard input. Never prompts.
+///
+/// Use this when an earlier `phalanx up` has already begun to create or join a cluster. That setup can resume without an invitation.
 pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
     let from_pipe = || if stdin().is_terminal() { None } else { piped(PIPE_SILENCE).transpose() };
     match named(arguments).or_else(from_pipe).transpose() {
@@ -137,8 +139,9 @@ fn input(mut timeout: Option<Duration>, silence: Duration) -> anyhow::Result<Vec
     Ok(bytes)
 }
 
-/// Returns true if standard input becomes readable, or ends, within this time. A blocking reader thread would swallow the input for later
-/// prompts.
+/// Returns true if standard input becomes readable, or ends, before the timeout `within`. `None` waits indefinitely.
+///
+/// This polls without reading. A thread blocked in a read would outlive the timeout, and consume input meant for later prompts.
 fn has_input(within: Option<Duration>) -> io::Result<bool> {
     let mut wanted = libc::pollfd { fd: stdin().as_raw_fd(), events: libc::POLLIN, revents: 0 };
     let milliseconds = within.and_then(|within| i32::try_from(within.as_millis()).ok()).unwrap_or(-1);

@@ -1,4 +1,5 @@
-//! Sets up a node that joins a running cluster: the cluster parameters, the verification code, the approvals, and the ceremony.
+//! Sets up a node that joins a running cluster. The joining operator reviews the cluster's parameters, and compares a verification code
+//! with the existing operators. Once they approve the change, a key ceremony gives the node its key shares.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +32,8 @@ use crate::errors::Help;
 use crate::signals::StopSignals;
 use crate::terminal;
 
-/// How long `phalanx fleet join` waits for one cluster to supply the verification code that the operators compare. The command joins many
-/// clusters, and an unresponsive one must not block the rest.
+/// How long `phalanx fleet join` waits for one cluster's inviting node to send the details of the change that admits this operator. The
+/// command joins many clusters, and an unresponsive one must not block the rest.
 const JOIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// Joins a running cluster as a new operator, and takes part in the key ceremony that gives this node its key shares.
@@ -58,7 +59,8 @@ pub(super) fn join(
     )
 }
 
-/// Prints the cluster parameters and the verification code for `phalanx fleet join`, which prompts once for all clusters.
+/// Prints the cluster parameters and the verification code (the "number"), a fingerprint that the operators compare before a new one joins.
+/// Does not prompt, because `phalanx fleet join` collects this output from several clusters and prompts once for all.
 pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepared) -> anyhow::Result<()> {
     let runtime = runtime()?;
     let show = async {
@@ -84,9 +86,10 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
 /// Saves two facts for a node that joins a running cluster:
 ///
 /// - When its key shares start signing.
-/// - Who may already hold exit signatures for the validators, since those stay valid after the change.
+/// - Who may already hold exit signatures for the validators, such as an operator with pre-signed exits. Those stay valid when the
+///   operators change.
 ///
-/// Call this before the ceremony's output is moved into the data directory. Before that move, the call is safe to repeat after a crash.
+/// Call this before the key ceremony's output is moved into the data directory. Before that move, the call is safe to repeat after a crash.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()

@@ -16,12 +16,16 @@ use super::text;
 use crate::arguments::Up;
 use crate::terminal::{self, plain};
 
-/// What the operator has confirmed in advance.
+/// Whether the operator has accepted the cluster's configuration through a flag of `phalanx up`, or has to be prompted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Consent {
     /// The operator has not accepted the cluster configuration in advance, and is prompted to confirm it.
     Prompt,
-    /// The operator accepts the cluster parameters with this hash, or the definition with this hash or verification code.
+    /// The operator accepts only a cluster that matches this value of `--accept-terms`. It is one of:
+    ///
+    /// - The hash of the cluster parameters, which does not cover the nodes.
+    /// - The hash of the full cluster definition, which does.
+    /// - The verification code, a short fingerprint of that definition.
     To(String),
     /// The operator accepts any cluster configuration and any nodes without a prompt, because all machines have the same owner.
     OwnMachines,
@@ -36,10 +40,11 @@ impl Consent {
         }
     }
 
-    /// Returns true if the operator's advance consent does not depend on which nodes join. `params` is the hash of the cluster parameters,
-    /// which do not include the nodes.
+    /// Returns true if the operator has agreed in advance to form the cluster with any other nodes, without checking their identities.
+    /// There are two cases:
     ///
-    /// That is the case if `--accept-terms` was given that hash, or if one owner runs all machines and so trusts every node.
+    /// - The operator has declared that all of the cluster's machines have the same owner.
+    /// - `--accept-terms` was given `params`, a hash that covers the cluster's settings but not its nodes.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,
@@ -53,14 +58,16 @@ impl Consent {
 pub(super) struct Person {
     place: Place,
     consent: Consent,
-    /// The hash of the cluster parameters.
+    /// The hash of the settings that the cluster's creator chose, such as the network and withdrawal addresses. It does not cover the nodes
+    /// that join.
     params_hash: String,
     shows_params_hash: bool,
     shows_qr_codes: bool,
     invitation_dir: Option<PathBuf>,
     /// This operator's position in the cluster.
     me: u8,
-    /// A summary of the cluster parameters. If this operator creates the cluster, it is printed with the invitations.
+    /// A summary of the cluster's settings, which its creator sees along with the invitations to send to the other operators. Empty for an
+    /// invited operator.
     summary: String,
     machine: Machine,
 }
@@ -178,7 +185,11 @@ impl Operator for Person {
     }
 }
 
-/// Prompts a joining operator to confirm this verification code. The receiver gets nothing if there is nobody to prompt.
+/// Asks an operator who is joining a running cluster to confirm that all operators see the same verification code, the fingerprint in
+/// `number`.
+///
+/// Returns at once, with a channel that delivers the decision. The channel closes without a value if there is no decision, for example
+/// because there is no terminal.
 pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Receiver<bool> {
     let consent = Consent::of(arguments);
     let (decision, receiver) = oneshot::channel();
@@ -190,8 +201,8 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
 /// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `Some(false)` means that the operator
 /// typed "no". Returns `None` if `--accept-terms` does not match, or if the prompt gets no answer.
 ///
-/// `names` are the values that `--accept-terms` may match: configuration hashes and the verification code. The code must be last, because
-/// the last name is suggested for that flag when there is nobody to prompt.
+/// `names` are the valid values for `--accept-terms`: the configuration's hashes, and the verification code that the operators compare. The
+/// code must come last, because the last value is printed as the one to pass when there is no terminal.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),
@@ -228,7 +239,8 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     }
 }
 
-/// Opens the terminal for prompts. Standard input may already have been used for the invitation.
+/// Opens the terminal for prompts, if there is one. Falls back to `/dev/tty` if only standard error is a terminal, because the invitation
+/// to join the cluster may have been piped to standard input.
 fn keyboard() -> Option<File> {
     if stdin().is_terminal() {
         return stdin().as_fd().try_clone_to_owned().ok().map(File::from);

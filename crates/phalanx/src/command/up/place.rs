@@ -11,7 +11,10 @@ use store::{cluster_files, directory, names};
 
 use crate::errors::Help;
 
-/// The name of the ceremony's output inside the setup directory. It is renamed to `MOVING` while it is moved into the node's directory.
+/// The name of the directory that the key ceremony writes its result to, inside the setup directory of `phalanx up`.
+///
+/// It is renamed to `node-moving` before its files are moved to the node's data directory. That way, a restart can recognise an interrupted
+/// move and finish it.
 const OUTPUT: &str = "node";
 const MOVING: &str = "node-moving";
 
@@ -39,8 +42,8 @@ impl Place {
         &self.data
     }
 
-    /// Returns the directory that holds the setup's state until the keys are generated. Its layout also works as the `--data-dir` of
-    /// `phalanx dkg`, which could resume the ceremony.
+    /// Returns the directory in which `phalanx up` keeps its progress while it creates or joins a cluster, until the keys are generated. It
+    /// is also a valid `--data-dir` for `phalanx dkg`, so that command can resume an interrupted key ceremony.
     pub(super) fn setup(&self) -> &Path {
         &self.setup
     }
@@ -50,7 +53,8 @@ impl Place {
         if self.setup.ends_with(names::SET_UP) { self.setup.join(OUTPUT) } else { self.data.clone() }
     }
 
-    /// Returns the path that the setup directory has while it is being removed.
+    /// Returns the path to which the setup directory is renamed just before it is deleted. That way, an interrupted deletion leaves nothing
+    /// that looks like an unfinished cluster setup.
     fn rest(&self) -> PathBuf {
         let mut path = self.setup.clone().into_os_string();
         path.push("-removed");
@@ -61,7 +65,7 @@ impl Place {
         self.setup.join(names::CEREMONY_JOURNAL)
     }
 
-    /// Returns the path of the node's configuration file that the setup prepares.
+    /// Returns the path of `phalanx.toml` in the data directory of the node that `phalanx up` is setting up.
     pub(super) fn configuration(&self) -> PathBuf {
         self.data.join(names::CONFIGURATION)
     }
@@ -86,7 +90,8 @@ impl Place {
         Ok(Some(directory))
     }
 
-    /// Rejects a directory in which the keys could not be stored. Before setup starts, it may contain only settings and the `named` files.
+    /// Fails if the data directory cannot hold a new node's keys. Before cluster setup starts, it must be empty apart from TOML or YAML
+    /// config files, `lost+found`, and the paths in `named`. Those are the files given on the command line, such as a password file.
     pub(super) fn require_usable(&self, named: &[&Path]) -> anyhow::Result<()> {
         let data = self.data.display();
         let output = self.output();
@@ -141,7 +146,7 @@ impl Place {
         Ok(exists(&self.data.join(names::LOCK))? && !exists(&self.setup)?)
     }
 
-    /// Returns true if this node has its key shares, and the other nodes no longer need this node to finish the key ceremony.
+    /// Returns true if the key ceremony is over for this node: it has its key shares, and no other node still needs anything from it.
     pub(super) fn has_keys(&self) -> anyhow::Result<bool> {
         if exists(&self.setup.join(MOVING))? {
             return Ok(true);

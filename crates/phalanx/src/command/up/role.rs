@@ -1,5 +1,6 @@
-//! Determines the operator's role (cluster creator, invitee or joining operator) from the flags and from the state saved by an earlier run.
-//! If the two conflict, the flags win as long as no other operator depends on the saved state. Otherwise the flags are rejected.
+//! Determines the operator's role in `phalanx up`: creating a cluster, being invited to a new cluster, or joining one that is already
+//! running. The role follows from the flags and from the state saved by an earlier run. If the two conflict, the flags win as long as no
+//! other operator depends on the saved state. Otherwise the flags are rejected.
 
 use std::collections::BTreeSet;
 
@@ -35,9 +36,9 @@ impl Part {
     /// Returns this operator's role in `phalanx up`: creating a cluster, being invited to a new one, or joining a running one. Resumes the
     /// setup saved on disk, or starts a new one from `arguments`.
     ///
-    /// `drop_journal` is called if an invited operator has already confirmed the cluster, and then gets a new invitation with different
-    /// parameters. It must delete the saved key ceremony progress, but only if that holds no key material. If it fails, the old invitation
-    /// stays.
+    /// An invited operator may confirm a cluster, and then get a new invitation with different parameters. In that case, `drop_journal` is
+    /// called to delete the saved progress of the earlier key ceremony. It must not delete key material. If it fails, the node keeps the
+    /// old invitation.
     pub(super) fn take(
         arguments: &Up,
         place: &Place,
@@ -141,8 +142,10 @@ fn say_going_on(place: &Place) {
     );
 }
 
-/// Returns the hint on how to start over when other operators depend on the current setup. Once the key ceremony has saved any progress,
-/// the setup directory may hold this node's part of the keys. The hint then suggests another directory instead of deleting this one.
+/// Returns the advice for an error message on how to discard an unfinished cluster setup that already involves other operators.
+///
+/// The advice is normally to delete the setup directory. Once the key ceremony has saved any progress, that directory may hold key
+/// material, so the advice is to use another data directory instead.
 fn start_over(place: &Place) -> String {
     if place.journal().exists() {
         "choose another directory with --data-dir".to_owned()

@@ -36,8 +36,10 @@ pub(super) struct Prepared {
     _claim: Option<File>,
 }
 
-/// Checks up front for anything that would otherwise fail after the other operators have done their part, then determines this operator's
-/// role. `network` is the network that a joining operator specified, if any.
+/// Prepares `phalanx up` to set up a cluster, and determines whether this operator creates the cluster or joins it. First checks the data
+/// directory, ports and beacon nodes, so that a local problem does not waste the other operators' work.
+///
+/// `network` is the network that a joining operator specified, if any.
 pub(super) fn prepare(
     arguments: &Up,
     place: &Place,
@@ -198,8 +200,10 @@ fn no_client() -> KeymanagerFlags {
     KeymanagerFlags { keymanager_address: None, keymanager_auth_token: None }
 }
 
-/// Returns a progress callback that yields true once this node can leave the ceremony. That is when the node has its keys, and is only
-/// waiting for peers that are gone. Otherwise a node that was offline when its peers finished would keep waiting for them.
+/// Returns a progress callback that yields true once this node can leave the key ceremony. That is when it has stored its keys, and every
+/// peer that it still waits for is connected but no longer in this ceremony.
+///
+/// Without this, a node that was offline when its peers finished would keep waiting for them.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
     let mut gone = BTreeSet::new();
     let mut missing = Vec::new();

@@ -20,14 +20,14 @@ use crate::terminal;
 /// The maximum number of validator keys listed after the ceremony.
 const MAX_LISTED: usize = 10;
 
-/// The warning for an operator who approves a new cluster in advance, before its nodes are known. Such an operator skips the comparison of
-/// the verification code.
+/// The warning for an operator who accepts a new cluster through a flag, before its nodes are known. Such an operator never compares the
+/// verification code, the fingerprint that shows whether all operators see the same nodes.
 pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
      every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
      with the other operators before anyone deposits.";
 
-/// The warning about the planned retirement of BLS signatures, shown before the operator confirms. It is informational: neither the
-/// configuration hash nor the verification code covers it.
+/// The warning about the planned retirement of BLS signatures, shown before the operator confirms a cluster's configuration. It is
+/// informational, and is not part of the configuration that the operators agree on.
 pub(super) const END_OF_BLS: &str = "Ethereum plans to retire BLS signatures around May 2027. No distributed validator has a migration\npath yet, so these validators \
      may have to exit then. Only a validator's withdrawal address will\nbe able to register a new key for it.";
 

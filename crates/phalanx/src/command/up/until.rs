@@ -4,14 +4,15 @@
 /// The internal environment variable that makes `phalanx up` exit after the setup step that it names. See [`Until`] for the steps.
 pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
 
-/// The marker in the output of `phalanx up` that separates the cluster parameters from the verification code.
+/// The marker that `phalanx up` prints between the cluster parameters and the verification code, a fingerprint that the operators compare.
+/// `phalanx fleet join` splits the output at this marker to extract the code.
 pub(in crate::command) const NUMBER: &str = "\nnumber: ";
 
 /// The last setup step that `phalanx up` performs before it exits. Only set by `phalanx fleet join`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::command) enum Until {
-    /// Exit after printing the cluster parameters and the verification code. They are not printed if the operator has already confirmed
-    /// them.
+    /// Print the cluster parameters and the verification code (the "number"), a fingerprint that the operators compare, and then exit. If
+    /// the operator has already confirmed the cluster, exit without printing them.
     Number,
     /// Run the key ceremony, but do not start the node.
     Keys,

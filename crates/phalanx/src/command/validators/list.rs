@@ -91,7 +91,7 @@ fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     lines
 }
 
-/// The length of the longest stage label.
+/// The length of the longest label for a validator's lifecycle stage, such as active or exiting.
 const STAGE_WIDTH: usize = 20;
 
 /// Formats a Gwei amount as ETH with four decimals, rounded down.

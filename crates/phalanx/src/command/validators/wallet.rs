@@ -14,7 +14,8 @@ use crate::environment::runtime;
 use crate::errors::Help;
 use crate::terminal;
 
-/// The maximum number of validators, and so of transactions, in one command. This many validators of 32 ETH fill one compounding validator.
+/// The maximum number of validators, and so of transactions, in one command. Consolidating 64 validators of 32 ETH reaches 2,048 ETH, the
+/// maximum effective balance of a compounding (`0x02`) validator.
 const MAX_VALIDATORS: usize = 64;
 
 #[derive(Serialize)]
@@ -83,7 +84,8 @@ pub(super) fn print(
     terminal::say(&lines.join("\n"))
 }
 
-/// Returns the fee in Wei to send with each request, and adds a note to `checked` that explains how it was determined.
+/// Returns the fee in Wei to send to the system contract with each withdrawal (EIP-7002) or consolidation (EIP-7251) request. Adds a note
+/// to `checked` that explains how the fee was determined.
 async fn fee(arguments: &ForWallet, checked: &mut Checked) -> anyhow::Result<u128> {
     let contract = checked.transactions[0].to;
     let count = checked.transactions.len();

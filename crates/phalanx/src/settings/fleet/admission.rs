@@ -10,15 +10,15 @@ use crate::errors::Help;
 use crate::fleet::{Fleet, MOST_CLUSTERS, Member, Ports, require_name, same_key};
 
 impl Member {
-    /// Returns the P2P listen addresses in the node's own settings. They override the address that the fleet assigns.
+    /// Returns the P2P listen addresses in the node's own settings. They override the address that is assigned automatically to each of an
+    /// operator's nodes on this machine.
     pub(crate) fn own_addresses_for_peers(&self) -> Vec<SocketAddr> {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// Returns the port sets that overlap with the ports in this node's own settings.
+    /// Returns every set of automatically assignable ports in which this node's own settings already use a port.
     ///
-    /// A fleet runs nodes of several clusters on one machine. It assigns each a numbered set of three ports: P2P, monitoring and validator
-    /// API.
+    /// When an operator runs several nodes on one machine, each is assigned one such set: a P2P, a monitoring and a validator API port.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)

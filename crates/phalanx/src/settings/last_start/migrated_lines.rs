@@ -1,10 +1,12 @@
-//! Handles *migrated lines*: the flags that release 0.7.0 remembered between starts, which the upgrade writes into `phalanx.toml`.
+//! Handles *migrated lines* in `phalanx.toml`. Release 0.7.0 remembered command-line flags between starts, and the upgrade writes those
+//! flags into that file.
 //!
-//! An unedited line applies only as long as 0.7.0 would have reused the flag. For example, beacon node headers stop applying when the
-//! beacon nodes change. The next start then comments the line out.
+//! As in 0.7.0, some of them stop applying when a related setting changes. For example, beacon node headers stop applying when the beacon
+//! nodes change. The next start then comments the line out, unless the operator has edited it. An edited line becomes an ordinary setting,
+//! except that headers stay tied to their beacon nodes.
 //!
-//! To detect this, each line ends in a comment with checksums of its value and of the settings that it depends on. No other state is
-//! needed, so the check works after a crash, after a downgrade, and in a read-only file.
+//! To detect this, each line ends in a comment with checksums of its value and of the related settings. No other state is needed, so the
+//! check works after a crash, after a downgrade, and in a read-only file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,24 +21,26 @@ use crate::settings::{Origin, Setting, Settings};
 
 pub(in crate::settings) const MARK: &str = " # migrated: ";
 
-/// The order in which to check whether the settings migrated from 0.7.0 still apply. The settings in this list come first, each before the
-/// settings that depend on it.
+/// The order in which to apply the settings migrated from release 0.7.0. Settings that are not listed come last.
+///
+/// A migrated setting is dropped if a setting that it depends on has changed, so each one must come after its dependencies.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// Settings that the upgrade from 0.7.0 may have written into `phalanx.toml`, and that a different command-line flag cancels.
-/// `--validator-api-address` cancels `no-validator-api`, and `--confine=false` cancels `require-confinement`.
+/// Settings that an opposing command-line flag disables, if they were written into `phalanx.toml` automatically during the upgrade from
+/// 0.7.0. `--validator-api-address` disables `no-validator-api`, and `--confine=false` disables `require-confinement`.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
-/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. It applies only if related settings have not changed since the upgrade.
-/// For example, beacon node headers apply only to the same beacon nodes. So it is held back until all flags, variables and config files
-/// have been read.
+/// A setting migrated from release 0.7.0 that has been read from `phalanx.toml`, but not applied yet.
+///
+/// It is valid only if related settings are unchanged: for example, beacon node headers are valid only for the same beacon nodes. That can
+/// only be checked once all flags, environment variables and config files have been read.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// The checksums from the comment at the end of the setting's line in `phalanx.toml`. They show whether the value, or a setting that it
-    /// depends on, has changed since the upgrade from 0.7.0.
+    /// Checksums of this setting and of the settings that it depends on, taken when the upgrade from release 0.7.0 wrote it into
+    /// `phalanx.toml`. They reveal later changes, after which the setting may no longer apply.
     ///
-    /// `None` for a `beacon-node-headers` line that the operator has edited. Other edited lines become ordinary settings, but headers stay
-    /// tied to their beacon nodes, because the edit may just be a new API key.
+    /// `None` for a `beacon-node-headers` setting that the operator has edited, for example to rotate an API key. Such headers still apply,
+    /// but only to the original beacon nodes.
     checksums: Option<String>,
 }
 
@@ -57,10 +61,10 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Returns the `phalanx.toml` line for a migrated flag, which is one that release 0.7.0 saved and reused between starts.
+    /// Formats the `phalanx.toml` line for a command-line flag that release 0.7.0 had saved for later starts.
     ///
-    /// A trailing comment holds checksums of the value and of the settings that it depends on, so that later changes to either can be
-    /// detected.
+    /// A trailing comment holds checksums of the value and of any related settings, so that later changes can be detected. For example, the
+    /// line for beacon node headers includes a checksum of the beacon node URLs.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -68,10 +72,11 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Moves the conditional settings from `settings` to `self.deferred`, where they wait until all other sources have been read.
+    /// Sets aside the settings migrated from release 0.7.0 whose validity depends on other settings. For example, migrated beacon node
+    /// headers are valid only while the beacon nodes stay the same.
     ///
-    /// The upgrade from 0.7.0 wrote that release's saved flags into the config file at `path`. Such a line is conditional if another
-    /// setting can cancel it. For example, beacon node headers stop applying when the beacon nodes change.
+    /// `settings` is the content of the config file at `path`. The affected entries move from there to `self.deferred`, to be checked once
+    /// all flags, environment variables and config files have been read.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -91,13 +96,13 @@ impl Settings {
         }
     }
 
-    /// Applies the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that `defer_migrated_lines` held back. Call this
-    /// after the flags, variables and config files have been read.
+    /// Applies the settings in `self.deferred`. Release 0.7.0 had saved them from earlier starts, and the upgrade moved them into
+    /// `phalanx.toml`. Their validity depends on other settings, so call this after all flags, environment variables and config files have
+    /// been read.
     ///
     /// A setting is skipped with a warning if the command line contradicts it, or if a related setting has changed since the upgrade. For
-    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed.
-    ///
-    /// The migrated beacon node list is only there for that comparison, and is never applied.
+    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed. The old list of beacon nodes is kept only to detect
+    /// that, and is never applied.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -140,11 +145,13 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
-    /// Returns true if the command line clears this setting with an empty value. In release 0.7.0, that deleted the saved value for good.
-    /// So the line that the upgrade wrote into `phalanx.toml` can be commented out.
+    /// Returns true if the command line clears the setting `name` by passing an empty value.
     ///
-    /// Any other value only overrides the line, which must stay so that it applies again when the flag is removed. Otherwise the node could
-    /// later start with no client CA, or with the wrong slashing DB.
+    /// In release 0.7.0, that permanently deleted the setting's saved value. The upgrade moved such values into `phalanx.toml`, so the
+    /// caller can now comment out the line there.
+    ///
+    /// A non-empty value only overrides that line for one start. Removing the line in that case would be unsafe: a later start could, for
+    /// example, use the wrong slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
@@ -188,9 +195,11 @@ pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTr
     comment_out(text, |name| MACHINE.contains(&name))
 }
 
-/// Comments out each line that the upgrade from 0.7.0 wrote into `text`, if `is_unwanted` returns true for the setting's name. Returns the
-/// new text and the removed values. The line's trailing `# migrated:` comment is removed too, so if the operator uncomments the line, it
-/// becomes an ordinary setting.
+/// Comments out the settings in `text`, the content of `phalanx.toml`, whose names match `is_unwanted`. Returns the new text, and the names
+/// and values of those settings.
+///
+/// Only lines that were added automatically during the upgrade from 0.7.0 are affected. Their trailing `# migrated:` marker is removed, so
+/// a line becomes an ordinary setting if the operator uncomments it.
 fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, BTreeMap<String, String>) {
     let (mut updated, mut removed) = (String::new(), BTreeMap::new());
     for original in text.split_inclusive('\n') {
@@ -209,8 +218,8 @@ fn is_conditional(name: &str) -> bool {
     !dependencies(name).is_empty() || OVERRULED.contains(&name)
 }
 
-/// Returns the settings that `name` depends on. If one of them changes, the value of `name` that was carried over from 0.7.0 stops
-/// applying.
+/// Returns the settings that the setting `name` depends on. Release 0.7.0 remembered flags between starts, and the upgrade copies them into
+/// `phalanx.toml`. Such a copy of `name` stops applying if one of the returned settings changes.
 fn dependencies(name: &str) -> &'static [&'static str] {
     if name == ENDPOINTS {
         return &[ENDPOINTS];

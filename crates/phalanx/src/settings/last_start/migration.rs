@@ -1,7 +1,8 @@
-//! Moves the flags that 0.7.0 kept between starts of `phalanx up` into the node's `phalanx.toml`, so that an upgrade changes nothing.
+//! Migrates saved flags from release 0.7.0, so that an upgrade does not change the node's settings. That release stored the flags of
+//! `phalanx up` in `last-start.toml` and reused them at later starts. This module moves them into the config file, `phalanx.toml`.
 //!
-//! `phalanx.toml` is written before `last-start.toml`. After a crash in between, the next start finds the settings in `phalanx.toml` and
-//! has nothing left to move. A flag that cannot be moved stays in effect, and the next start tries again.
+//! The config file is written first, and `last-start.toml` is updated afterwards, so a crash in between loses nothing. A flag that cannot
+//! be moved stays in effect, and the next start tries again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,8 +24,8 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// The flags for the validator API's TLS files and address, which are migrated from 0.7.0 into `phalanx.toml` as a group. If one of the
-/// files is missing, none of the flags is migrated. Otherwise the API could be exposed to other machines without its TLS protection.
+/// The flags for the validator API's TLS files and listen address. If release 0.7.0 saved these flags and one of the files no longer
+/// exists, none of them is migrated into `phalanx.toml`. Keeping only the address could expose the API to other machines without TLS.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -37,11 +38,14 @@ pub(super) const MACHINE: &[&str] = &[
     "validator-api-address",
 ];
 
-/// The flags that are only valid for one particular list of beacon nodes.
+/// The flags that are valid only for one particular list of beacon nodes, such as the count of beacon nodes that must agree.
+///
+/// Release 0.7.0 saved flags for reuse at the next start. Saved values of these flags are dropped if the list of beacon nodes has changed.
 pub(super) const COUNTS: &[&str] = &["beacon-node-quorum", "beacon-node-clients"];
 
-/// Pairs of a list of settings and the flags that depend on those settings. If one of the settings changed between starts, 0.7.0 stopped
-/// reusing the dependent flags. This keeps credentials, such as beacon node headers, from being sent to a different server.
+/// Dependencies between the flags migrated from release 0.7.0, as `(settings, dependents)` pairs. If any of the `settings` changes, the
+/// saved values of the `dependents` stop applying. This keeps credentials, such as beacon node headers, from being sent to a different
+/// server.
 pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
     (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS]),
     (&[ENDPOINTS, FALLBACKS, SPARES], COUNTS),
@@ -50,8 +54,8 @@ pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
 ];
 
 impl Settings {
-    /// Returns the flags from `last` that release 0.7.0 would have reused for the current start. That release remembered command-line flags
-    /// between starts of `phalanx up`.
+    /// Returns the names of the flags that release 0.7.0 would have applied to this start without the operator passing them again. That
+    /// release remembered command-line flags between starts of `phalanx up`. `last` is the record of the previous start.
     pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
         let mut kept = last.values.clone();
         kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
@@ -127,11 +131,11 @@ impl Settings {
         ))
     }
 
-    /// Records in `start`, the new content of `last-start.toml`, which flags saved by 0.7.0 have not been migrated yet. Only flags whose
-    /// saved value is still in use are listed.
+    /// Notes in `start`, the new content of `last-start.toml`, which flags a later start must still move into `phalanx.toml`. These are the
+    /// flags that release 0.7.0 saved and that are still in use.
     ///
-    /// While no beacon node is set, these flags are reused from `last-start.toml` anyway. Once `phalanx up` runs with a beacon node set, it
-    /// would drop them, so it moves them into `phalanx.toml` then.
+    /// If `phalanx up` is given no beacon node, it reuses all flags of the previous start, so the move can wait. The first `phalanx up`
+    /// that is given a beacon node would lose these flags, so it moves them.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {

@@ -27,7 +27,7 @@ const OLD_RESTORED: &str = "# Restored from a backup.";
 /// secrets.
 #[derive(Clone, Default)]
 pub(in crate::settings) struct LastStart {
-    /// The values by flag name. Relative paths are resolved against the node's directory.
+    /// The value of each setting at the node's last start, by flag name. Relative paths are resolved against the node's directory.
     pub(in crate::settings) values: BTreeMap<String, String>,
     /// True if the node was started by `phalanx up`, false if by `phalanx run`.
     pub(super) is_by_up: bool,
@@ -38,12 +38,15 @@ pub(in crate::settings) struct LastStart {
     pub(super) legacy: Legacy,
 }
 
-/// The state needed to migrate the flags that 0.7.0 kept between starts. Empty once the migration is complete.
+/// Release 0.7.0 saved the command-line flags of `phalanx up` and reused them at later starts. This is the state needed to move those flags
+/// into `phalanx.toml`. Empty once they have all been moved.
 #[derive(Clone, Default)]
 pub(super) struct Legacy {
-    /// The names of the saved flags that release 0.7.0 would reuse at the next start of `phalanx up`.
+    /// The names of the command-line flags that release 0.7.0 saved for reuse by later runs of `phalanx up`, and that have not yet been
+    /// moved into `phalanx.toml`.
     pub(super) flags: BTreeSet<String>,
-    /// The beacon node URLs, beacon node HTTP headers and remote signers that the node's `phalanx.toml` set at the last start.
+    /// The beacon node and remote signer settings that `phalanx.toml` had at the node's last start, by flag name. Used to detect changes
+    /// when migrating the flags that release 0.7.0 saved, so that a flag meant for one server is not applied to another.
     pub(super) own_file: BTreeMap<String, String>,
     /// Whether `last-start.toml` was restored from a backup.
     pub(super) is_restored: bool,
@@ -145,9 +148,11 @@ impl Legacy {
     }
 }
 
-/// Adds `flags` to the text of a `last-start.toml`, except for those that it already sets. Returns `None` if the text is invalid.
+/// Adds `flags` (names and values) to the text of a `last-start.toml`, except for those that it already sets. Returns `None` if the text is
+/// invalid.
 ///
-/// The added flags are marked as saved by release 0.7.0, so that a later `phalanx up` can migrate them into `phalanx.toml`.
+/// The added flags are marked as awaiting migration, like those that release 0.7.0 saved. A later `phalanx up` can then move them into
+/// `phalanx.toml`.
 pub(in crate::settings) fn with_unmigrated_flags(
     text: &str,
     flags: &BTreeMap<String, String>,
@@ -163,8 +168,10 @@ pub(in crate::settings) fn with_unmigrated_flags(
     Some(start.to_toml())
 }
 
-/// Adds a line to `text`, the content of a `last-start.toml`, that marks the file as restored from a backup. The migration from 0.7.0 then
-/// does not copy the old machine's network addresses into `phalanx.toml`.
+/// Adds a line to `text`, the content of a `last-start.toml`, that marks the file as restored from a backup.
+///
+/// The backup may come from another machine. So the mark stops the upgrade from release 0.7.0 from copying the file's network addresses
+/// into `phalanx.toml`.
 pub(in crate::settings) fn mark_restored(text: &mut String) {
     if !text.lines().any(|line| line == OLD_RESTORED) {
         text.insert_str(0, &format!("{OLD_RESTORED}\n"));

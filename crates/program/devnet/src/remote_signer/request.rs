@@ -27,7 +27,8 @@ pub(super) struct Request {
 struct Envelope {
     #[serde(rename = "type")]
     kind: String,
-    /// Required, except for validator registrations and builder requests.
+    /// The fork and genesis validators root, which determine the signing domain. A request without them is rejected, except for validator
+    /// registrations and `BUILDER_REQUEST_AUTH` requests, whose domains do not depend on them.
     fork_info: Option<ForkInfo>,
     /// The signing root that the client computed, if given. Web3Signer accepts both `signingRoot` and `signing_root` as the field name.
     #[serde(rename = "signingRoot", alias = "signing_root")]

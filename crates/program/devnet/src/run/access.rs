@@ -8,8 +8,10 @@ use super::distance::Distance;
 use super::lines::Lines;
 use crate::Error;
 
-/// The number of addresses that a node stores per peer, configured ones first. Filling all of them with the simulated link's address keeps
-/// the node from learning the peer's announced address, which would bypass the link.
+/// The number of addresses that a node stores per peer, configured ones first.
+///
+/// To simulate network conditions, the devnet routes peer traffic through a proxy. It fills all of these entries with the proxy's address,
+/// so that the node has no room for the peer's real address and cannot bypass the proxy.
 const ADDRESSES_PER_PEER: usize = 16;
 
 /// The addresses through which each node reaches its beacon nodes, its relay and its peers.
@@ -22,7 +24,8 @@ pub(super) struct Access {
 }
 
 impl Access {
-    /// Builds the addresses for a cluster. `beacon_nodes` has one list of URLs per node.
+    /// Builds the beacon node and relay addresses that each devnet node is started with. `beacon_nodes` has one list of URLs per node.
+    /// `distance` sets the simulated network latency and bandwidth, if any.
     pub(super) fn new(distance: &Distance, beacon_nodes: &[Vec<Url>], relay: Option<Url>) -> Access {
         let nodes = beacon_nodes.len();
         let joined = |urls: &Vec<Url>| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
@@ -31,8 +34,9 @@ impl Access {
         Access { beacon_nodes, relays, lines: distance.has_lines().then(|| Lines::new(distance, nodes)) }
     }
 
-    /// If network links are simulated, gives each node a relay address that leads through a simulated link. The relay's URL cannot be used
-    /// for this, because the nodes would get the relay's real address from it and bypass the simulation.
+    /// If network latency or bandwidth is simulated, points each node at a local proxy that applies it, in front of the relay at `address`.
+    /// The nodes get the proxy's multiaddr in place of the relay's HTTP URL. From that URL, they would learn the relay's real address and
+    /// bypass the proxy.
     pub(super) fn lead_to_relay(&mut self, address: SocketAddr, identity: &str) -> Result<(), Error> {
         let Some(lines) = &self.lines else { return Ok(()) };
         for (node, relay) in self.relays.iter_mut().enumerate() {

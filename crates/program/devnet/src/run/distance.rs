@@ -27,13 +27,15 @@ pub struct Distance {
     pub slow_node: Option<SlowNode>,
     /// The maximum random delay before each beacon node sees each block.
     pub head_spread_ms: Option<u32>,
-    /// The seed for the random delays of `head_spread_ms`.
+    /// The seed for the random delay with which each beacon node sees each block. The field `head_spread_ms` sets the maximum delay.
     pub seed: u64,
-    /// The earliest time into a slot at which a beacon node sees the slot's block.
+    /// How many milliseconds into a slot the mock beacon nodes see the slot's block at the earliest. The random delay of `head_spread_ms`
+    /// comes on top. `None` means 0.
     pub block_at_ms: Option<u32>,
     /// The time that a beacon node takes to build a block.
     pub build_ms: Option<u32>,
-    /// The nodes whose beacon nodes fail to build blocks properly.
+    /// The block production faults to inject, such as no response or a wrong fee recipient. Each entry names a cluster node, and applies to
+    /// all of its beacon nodes.
     pub bad_blocks: Vec<BadBlocks>,
     /// The number of beacon nodes per node. Defaults to one.
     pub beacon_nodes: Option<u8>,
@@ -80,7 +82,8 @@ impl Distance {
             || !self.beacon_faults.is_empty()
     }
 
-    /// Returns the node indices that `slow_node` and `bad_blocks` refer to.
+    /// Returns the indices of the nodes that these settings single out by number: those in `slow_node` (a slow network link) and those in
+    /// `bad_blocks` (faulty block production).
     pub(super) fn named_nodes(&self) -> impl Iterator<Item = usize> {
         self.slow_node.iter().map(|slow| slow.node).chain(self.bad_blocks.iter().map(|bad| bad.node))
     }
@@ -104,12 +107,13 @@ impl Distance {
         self.slow_node.filter(|slow| slow.node == node).map(|slow| slow.uplink_mbit).or(self.uplink_mbit)
     }
 
-    /// Returns the number of beacon nodes per node.
+    /// Returns how many mock beacon nodes each cluster node gets. Defaults to one.
     pub(super) fn endpoints(&self) -> usize {
         self.beacon_nodes.map_or(1, usize::from)
     }
 
-    /// Returns the configuration for one of a node's beacon nodes, excluding faults.
+    /// Returns the configuration of mock beacon node number `endpoint` of the cluster node `node`. It includes the simulated delays, but
+    /// none of the failures that the run injects.
     pub(super) fn beacon_node(&self, node: usize, endpoint: usize) -> BeaconNode {
         BeaconNode {
             number: u8::try_from(1 + node + endpoint * NODES_AT_MOST).expect("nodes and endpoints are few"),
@@ -121,7 +125,8 @@ impl Distance {
         }
     }
 
-    /// Returns the faults for one of a node's beacon nodes, each with the slots in which it is active.
+    /// Returns the simulated failures, such as hanging or building bad blocks, to inject into beacon node `endpoint` of cluster node
+    /// `node`. Each comes with the slots in which it is active.
     pub(super) fn faults(&self, node: usize, endpoint: usize) -> Vec<(Fault, Range<Slot>)> {
         let bad = self.bad_blocks.iter().filter(|bad| bad.node == node);
         let named = self.beacon_faults.iter().filter(|named| named.at.contains(node, endpoint));
@@ -172,7 +177,7 @@ impl Distance {
     }
 }
 
-/// Parses `NODE=MS,MBIT`.
+/// Parses `NODE=MS,MBIT`: the node's index, its round-trip time to the other nodes in milliseconds, and its upload bandwidth in Mbit/s.
 impl FromStr for SlowNode {
     type Err = String;
 

@@ -26,21 +26,22 @@ pub(super) const LAG: u64 = 2;
 /// The base time between starting the nodes and genesis. Half a second per node is added. This suits the two-CPU reference machine of the
 /// benchmark in `pace.rs`, and is scaled up on slower machines.
 const HEADSTART_SECONDS: u64 = 8;
-/// Extra time before genesis if the nodes must find each other through a relay, or if some run another client.
+/// Extra time before genesis for the nodes to find each other. It is added if they can connect only through a relay, or if some run an
+/// implementation other than Phalanx, such as Charon.
 const HEADSTART_DISCOVERY_SECONDS: u64 = 22;
-/// Extra time before genesis if a beacon node is faulty from the start.
+/// Extra time before genesis if a beacon node is faulty from the start, so that the nodes are ready for the first slot.
 ///
-/// On its first start, a Phalanx node waits four seconds for its primary beacon node's chain configuration, and two more before treating it
-/// as down. This value covers those six seconds with a margin.
+/// On its first start, a Phalanx node takes six seconds to give up on its primary beacon node. This value doubles that for a margin.
 const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
-/// The number of network round trips to allow at startup, with a margin, for the nodes to connect and query each other's ledgers.
+/// Genesis is delayed by this many times the longest simulated round-trip time. With a margin, that lets the nodes connect and check their
+/// slashing DBs against their peers' before the first slot.
 const HEADSTART_ROUND_TRIPS: u64 = 30;
-/// Genesis is delayed by one second per this many validators. All nodes decrypt their keystores at once, which makes the chain respond too
-/// slowly.
+/// Genesis is delayed by one second per this many validators, to allow for a slower startup. All nodes decrypt their keystores at once,
+/// which also slows down the mock chain on the same machine.
 const VALIDATORS_A_SECOND: u64 = 400;
 
-/// The embedded chain of a devnet run. Also tracks the duties that the cluster should perform but that the chain cannot predict, such as
-/// requested exits and sync committee aggregations.
+/// The mock beacon chain that runs inside the devnet's process. Also tracks the duties that the cluster should perform but that are not in
+/// the chain's duty schedule, such as requested exits and sync committee aggregations.
 pub(super) struct Embedded {
     chain: Chain,
     /// The beacon nodes of each node.
@@ -49,7 +50,7 @@ pub(super) struct Embedded {
     spec: Spec,
     keys: Vec<GroupKey>,
     secrets: Arc<Vec<SecretKey>>,
-    /// Whether builder registrations are expected.
+    /// Whether the nodes should send builder registrations, so that the devnet counts a missing one as a missed duty.
     builder: bool,
     /// The slot whose block the scenario's reorg drops.
     left_behind: Option<Slot>,
@@ -58,7 +59,7 @@ pub(super) struct Embedded {
     contributors: BTreeMap<Slot, BTreeMap<SubcommitteeIndex, BTreeSet<ValidatorIndex>>>,
 }
 
-/// The results of the embedded chain's validation.
+/// The results of the mock chain's validation of the messages that the cluster submitted, such as blocks and attestations.
 #[derive(Clone, Debug)]
 pub(crate) struct ChainChecks {
     pub(crate) counts: Counts,
@@ -358,7 +359,8 @@ impl Embedded {
         }
     }
 
-    /// Adds the epoch's builder registrations to `due`, if `slot` is the epoch's first slot.
+    /// If `slot` is the first of its epoch, adds one builder registration per active validator to `due`, the list of duties expected in
+    /// that slot. Adds nothing if builders are not used, or from Gloas on.
     fn add_registrations(&self, slot: Slot, due: &mut Vec<Due>) {
         let epoch = self.spec.epoch_of(slot);
         // Since Gloas builders read preferences instead.

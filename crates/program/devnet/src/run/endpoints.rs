@@ -27,7 +27,8 @@ pub struct BeaconFault {
     pub(super) until: Option<Slot>,
 }
 
-/// The consensus and execution clients that selected beacon nodes claim to run.
+/// Makes the mock beacon nodes selected by `at` identify themselves as particular consensus and execution clients, such as Lighthouse and
+/// Geth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedClients {
     pub(super) at: Selection,
@@ -40,7 +41,8 @@ impl Selection {
         has(&self.nodes, node) && has(&self.endpoints, endpoint)
     }
 
-    /// Parses the prefix `NODES[/ENDPOINTS]=`, and returns it with the remaining text.
+    /// Parses the prefix `NODES[/ENDPOINTS]=`, and returns it with the remaining text. `NODES` selects cluster nodes, and `ENDPOINTS`
+    /// selects among each one's beacon nodes. Both are comma-separated indices or `all`, which is the default for `ENDPOINTS`.
     fn read(text: &str) -> Option<(Selection, &str)> {
         let list = |text: &str| match text {
             "all" => Some(None),
@@ -81,7 +83,9 @@ impl FromStr for BeaconFault {
     }
 }
 
-/// Parses `NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION]`.
+/// Parses `NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION]`. `NODES` lists cluster nodes by index, and `ENDPOINTS` lists which of their beacon
+/// nodes are meant (by default, all). For example, `0,1/0=teku+besu` makes the first beacon node of nodes 0 and 1 claim to run Teku and
+/// Besu.
 impl FromStr for NamedClients {
     type Err = String;
 

@@ -27,7 +27,7 @@ pub(super) const WITHDRAWAL: Address = Address([0xDD; 20]);
 pub struct Files {
     directory: PathBuf,
     group_keys: Vec<GroupKey>,
-    /// The threshold, which in a devnet is the quorum.
+    /// The number of key shares needed for a signature. In a devnet, it equals the consensus quorum: ⌈2n/3⌉ of n nodes.
     pub(super) quorum: usize,
     /// The validators' full secret keys, which exist only in a devnet.
     secrets: Arc<Vec<SecretKey>>,

@@ -22,18 +22,20 @@ const RUN: &str = "{run}";
 pub(super) type Values = [String; PLACEHOLDERS.len()];
 
 impl Foreign {
-    /// Returns true if the command contains this placeholder.
+    /// Returns true if the external program's command line contains this placeholder, such as `{relay}`. Pass the name without the braces.
     pub(super) fn uses(&self, placeholder: &str) -> bool {
         let written = format!("{{{placeholder}}}");
         self.command.iter().any(|part| part.contains(&written))
     }
 
-    /// Returns true if the command contains `{run}`, which marks it as another Phalanx build.
+    /// Returns true if the external program is a build of Phalanx, such as an older release, rather than a different client. Its command
+    /// then contains `{run}`, the placeholder for the arguments that the devnet passes to `phalanx`.
     pub(super) fn is_phalanx(&self) -> bool {
         self.command.iter().any(|part| part == RUN)
     }
 
-    /// Returns the program and its arguments for one node, with the placeholders expanded. `run` is the expansion of `{run}`.
+    /// Returns the program and its arguments for one node. Placeholders in the command, such as `{dir}`, are replaced with the node's
+    /// `values`. The placeholder `{run}` is replaced with `run`, the arguments that the devnet would pass to `phalanx`.
     pub(super) fn filled(&self, values: &Values, run: &[String]) -> (String, Vec<String>) {
         let fill = |part: &String| {
             let named = PLACEHOLDERS.iter().zip(values);

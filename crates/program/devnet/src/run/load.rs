@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 pub(super) struct Load {
     /// The number of slots over which requests were counted.
     pub(super) slots: u64,
-    /// The load on each beacon node, indexed by node and then by endpoint.
+    /// The request and block counts of each mock beacon node. `endpoints[i][j]` is for the `j`th beacon node of cluster node `i`.
     pub(super) endpoints: Vec<Vec<EndpointLoad>>,
 }
 
@@ -24,7 +24,8 @@ pub(super) struct EndpointLoad {
 }
 
 impl Load {
-    /// Returns the load as JSON: one array per node, with one entry per beacon node.
+    /// Returns each beacon node's requests per slot, and the number of published blocks that it built, as JSON. There is one array per
+    /// cluster node, with one entry per beacon node.
     pub(super) fn to_json(&self) -> Value {
         let describe = |endpoint: &EndpointLoad| {
             let routes =

@@ -177,7 +177,7 @@ impl Nodes {
         self.nodes[node].launch.is_foreign
     }
 
-    /// The name of the program that runs a node.
+    /// Returns the file name of the executable that this devnet node runs, such as `phalanx` or `charon`.
     pub(super) fn program(&self, node: usize) -> String {
         let program = &self.nodes[node].launch.program;
         program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned()

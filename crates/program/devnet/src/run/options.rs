@@ -35,11 +35,13 @@ pub struct Options {
     pub slots_per_epoch: Option<u64>,
     /// A fork to schedule on the embedded chain after genesis.
     pub fork: Option<LaterFork>,
-    /// External programs that run some of the nodes. Those nodes always use validator clients, unless the program is a Phalanx build.
+    /// External programs that run some of the nodes. If the program is a build of Phalanx, its nodes sign as `signed_by` says. Any other
+    /// program's nodes always sign through a validator client.
     pub foreign: Vec<Foreign>,
     /// Simulated network links between the nodes, and beacon node delays and faults.
     pub distance: Distance,
-    /// The clients that selected beacon nodes claim to run. All other beacon nodes get a diverse mix.
+    /// Overrides for the consensus and execution clients that particular mock beacon nodes report to the Phalanx nodes. Beacon nodes
+    /// without an override report a diverse mix.
     pub clients: Vec<NamedClients>,
     /// Extra `phalanx run` arguments for the nodes that run `node_program`.
     pub node_flags: Vec<String>,
@@ -67,13 +69,14 @@ pub struct Options {
     /// The slot whose block reorgs out the previous block on the embedded chain. In an epoch's first slot, this changes the next epoch's
     /// duties.
     pub reorg: Option<Slot>,
-    /// The last epoch that the embedded chain justifies.
+    /// If set, the devnet's mock chain justifies no epoch after this one, as if too few validators were attesting.
     pub last_justified: Option<eth::Epoch>,
-    /// From this index on, each validator is in at most one sync subcommittee of the embedded chain.
+    /// Validators with this index or a higher one are in at most one sync subcommittee of the devnet's mock chain, as nearly all are on a
+    /// large network. Other validators may be in several.
     pub one_subcommittee_from: Option<ValidatorIndex>,
     /// Whether the embedded chain assigns no sync committee duties.
     pub no_sync_duties: bool,
-    /// The slot in which the replacement of the last operator begins.
+    /// The slot in which the devnet starts to replace the highest-numbered operator with a new one. `None` for no replacement.
     pub replace: Option<Slot>,
     /// Validators that exit, with the slot in which the exit is submitted.
     pub exits: Vec<(ValidatorIndex, Slot)>,
@@ -379,13 +382,13 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the shortest slot duration that works with the scheduled outages.
+    /// Returns the shortest slot duration at which duties still succeed during the scheduled node outages.
     ///
-    /// Each consensus leader that is down costs a fixed round timeout: one second, or 1.5 seconds for a proposal. These timeouts must fit
-    /// into a third of a slot, or a quarter in Gloas, for two reasons:
+    /// Each consensus leader that is down costs a fixed round timeout: one second, or 1.5 seconds for a proposal. The total must fit into a
+    /// third of a slot, or a quarter in Gloas, for two reasons:
     ///
-    /// - If a block takes longer than that, the sync committee sees different heads.
-    /// - Aggregates and sync contributions have only that long before the next block, the only one that can include them.
+    /// - Sync committee members sign at that point in the slot. If the block comes later, they see different heads.
+    /// - Aggregates and sync contributions are made in the last third or quarter, and only the next block can include them.
     ///
     /// A run with simulated network delays (`distance`) is exempt, because it measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {

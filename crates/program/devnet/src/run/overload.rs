@@ -13,13 +13,13 @@ const TOLERATED_PART: u32 = 4;
 /// it always suggests at least twice the current duration, even if that exceeds this limit.
 const REAL_SLOT_MS: u64 = 12_000;
 
-/// How long the nodes and the devnet were kept waiting in one slot because the machine was too busy.
+/// The CPU scheduling delays measured in one slot, both for the cluster's node processes and for the devnet process that runs them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Delay {
     /// How long a node was runnable but waiting for a CPU, taking each node's longest-waiting thread and averaging over the nodes. Zero if
     /// the OS does not report it.
     pub(super) waited: Duration,
-    /// How late the devnet itself woke up at the end of the slot.
+    /// How far the devnet's main loop overslept its timer for the end of the slot. Zero if the loop did not sleep.
     pub(super) late: Duration,
 }
 
@@ -28,8 +28,8 @@ impl Delay {
         self.waited.max(self.late)
     }
 
-    /// Returns true if the nodes' wait for a CPU, or the devnet's late wake-up, exceeds `slot_ms / TOLERATED_PART`. The machine then counts
-    /// as too busy in that slot.
+    /// Returns true if the machine was overloaded in this slot: the nodes waited for a CPU, or the devnet woke up late, by more than a
+    /// quarter (`1 / TOLERATED_PART`) of the slot duration.
     pub(super) fn overloads(self, slot_ms: u64) -> bool {
         self.longest() > Duration::from_millis(slot_ms) / TOLERATED_PART
     }
@@ -48,8 +48,10 @@ impl WaitMeter {
         self.advance(processes.iter().map(|process| threads(*process).collect()).collect())
     }
 
-    /// Stores a new reading and returns the average wait since the previous one. Threads wait concurrently, so only each process's longest
-    /// wait is used. A new thread is measured from its start.
+    /// Stores a new reading, and returns how long the processes have waited for a CPU since the previous one. `processes` maps each
+    /// process's thread IDs to their cumulative wait in nanoseconds.
+    ///
+    /// The result is the average, over all processes, of each one's longest-waiting thread. A new thread is measured from its start.
     fn advance(&mut self, processes: Vec<BTreeMap<u32, u64>>) -> Duration {
         let since = |(thread, now): (&u32, &u64)| {
             now.saturating_sub(self.waited_ns.get(thread).copied().unwrap_or(0))
@@ -79,11 +81,12 @@ fn waited_ns(schedstat: &str) -> Option<u64> {
     schedstat.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// The properties of the run that determine the advice given after an overload.
+/// The devnet run's configuration, used to choose what to recommend when the machine is too busy, such as longer slots or a release build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) slot_ms: u64,
-    /// Whether the run uses the embedded chain, the only one whose slots can be made longer.
+    /// Whether the run uses the devnet's built-in mock chain instead of external beacon nodes. Only then can a larger `--slot-ms` be
+    /// recommended to reduce the load.
     pub(super) is_embedded: bool,
     pub(super) is_optimised: bool,
 }
@@ -94,7 +97,8 @@ pub(super) struct Overload {
     setting: Setting,
     /// The overloaded slots and the slot after each, whose duties start while the nodes are still catching up.
     affected: BTreeSet<Slot>,
-    /// The number of duties missed in an overloaded slot, or in the slot after one.
+    /// The number of duties missed in overloaded slots. Includes the slot that follows each of them, in which the nodes are still catching
+    /// up.
     pub(super) missed: u64,
     worst: Delay,
 }
@@ -114,7 +118,8 @@ impl Overload {
         (missed > 0).then_some(Overload { setting, affected, missed, worst })
     }
 
-    /// Returns true if the overload explains missed duties in this slot.
+    /// Returns true if duties missed in this slot can be blamed on the machine being too busy. That holds for an overloaded slot and for
+    /// the slot after one.
     pub(super) fn explains(&self, slot: Slot) -> bool {
         self.affected.contains(&slot)
     }

@@ -1,4 +1,5 @@
-//! Per-program statistics for the report: the resource usage and consensus durations of each program that ran nodes.
+//! Statistics for the devnet's report: the nodes' resource usage and consensus durations, grouped by the executable that they run, such as
+//! Phalanx or Charon.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

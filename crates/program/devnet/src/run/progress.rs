@@ -48,21 +48,22 @@ pub enum Progress {
         /// The index of the restarted node.
         node: usize,
     },
-    /// A node switched to a different program.
+    /// A node was restarted with a different executable, such as another build of Phalanx.
     Switched {
         /// The index of the node that was restarted with a different program.
         node: usize,
         /// The name of the program that the node now runs.
         program: String,
     },
-    /// The ceremony that replaces the last operator has begun.
+    /// The key ceremony that replaces the highest-numbered operator with a new one has begun.
     Replacing,
-    /// The replacement cluster is running and waiting for its first epoch.
+    /// The key ceremony that replaces an operator has finished. The nodes with the new key shares are running, and waiting for the first
+    /// epoch in which they may sign.
     Waiting {
-        /// The first epoch in which the new cluster signs. That cluster results from replacing the last operator.
+        /// The first epoch in which the nodes sign with the new key shares, which the operator replacement has produced.
         first: Epoch,
     },
-    /// The replacement cluster is now signing, and the old one has been stopped.
+    /// The operator replacement is complete: the nodes with the new key shares are signing, and the old nodes have been stopped.
     TakenOver,
     /// The validator clients have submitted a validator's exit.
     Exiting {
@@ -74,9 +75,9 @@ pub enum Progress {
     /// The devnet itself woke up late: the machine is overloaded, or was suspended. Duties missed now are not the
     /// cluster's fault.
     Stalled {
-        /// The slot in which this happened.
+        /// The slot in which the devnet's main loop woke up late.
         slot: Slot,
-        /// How late the devnet woke up.
+        /// How long after the end of the slot the devnet's main loop resumed, whether it overslept or was still busy.
         late: Duration,
     },
     /// A node exited without being killed.

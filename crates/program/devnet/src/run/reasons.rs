@@ -15,7 +15,8 @@ use super::tally::{Missed, Tally};
 
 /// The interval between reads of the nodes' logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long to wait for a node to log why a duty was missed, for duties that expire within a few slots.
+/// The maximum time to wait for a node to log why a duty was missed, which it does only at the duty's deadline. Attestations and aggregates
+/// have a later deadline, so they get about an epoch instead.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The log messages that indicate a missed duty. Releases up to 0.7.0 only log the last one, as a warning whose repeats are suppressed.
@@ -23,7 +24,8 @@ const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
 
 const NO_REASON: &str = "no running Phalanx node expected this duty";
 
-/// The reason shown for a missed exit. Exits never expire, so no node logs one as missed.
+/// The reason that the devnet's report gives for a missed voluntary exit. Other reasons come from the nodes' logs, but exits never expire,
+/// so no node logs one as missed.
 const OPEN_EXIT: &str = "it was not published in time, and the nodes are still trying";
 
 /// The reason shown for a late block. It is a fixed text, because the nodes did publish the block, and so log no reason of their own.
@@ -35,7 +37,8 @@ struct Reasons {
     by_duty: BTreeMap<(String, String), Given>,
 }
 
-/// Maps each reason for missing a duty (its code and step) to the nodes that logged that reason.
+/// Maps each reason for missing a duty to the nodes that logged it. A reason combines the logged reason code and the step at which the duty
+/// failed, as in `undecided at step agree`.
 type Given = BTreeMap<String, BTreeSet<usize>>;
 
 /// Returns the reason for each missed duty. A node logs it only when the duty expires, so this waits for up to an epoch.

@@ -7,7 +7,7 @@ use mockchain::WrongVotes;
 /// The results of the cluster's duties in a slot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
-    /// The expected duties.
+    /// The duties that the cluster should have performed in this slot, each with its outcome.
     pub(super) due: Vec<Due>,
     /// The slot's block, if a validator of the cluster proposed it.
     pub(super) block: Option<BlockRecord>,
@@ -17,7 +17,8 @@ pub(super) struct Record {
     pub(super) right_heads: Option<Fraction>,
     /// The counts of attestations with a wrong head, target or source, if known.
     pub(super) wrong_votes: Option<WrongVotes>,
-    /// Whether the messages' arrival times are known. False on a real chain.
+    /// Whether it is known when the cluster's signed messages, such as attestations, reached the chain. False on a real chain, where the
+    /// devnet sees only what the blocks include.
     pub(super) is_timed: bool,
 }
 

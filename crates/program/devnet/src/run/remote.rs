@@ -99,7 +99,7 @@ impl Remote {
         self.inclusion.forget_before(Slot(slot.0.saturating_sub(SLOTS_KEPT)));
     }
 
-    /// Builds a slot's duty record from the blocks seen so far.
+    /// Returns which duties the cluster had in `slot`, and which of them the blocks seen so far have included.
     pub(super) fn record(&self, slot: Slot) -> Record {
         let proposer = self.inclusion.proposer(slot).filter(|duty| self.is_own(duty));
         let attesters = self.inclusion.attesters(slot).filter(|duty| self.is_own(duty));
@@ -143,10 +143,10 @@ impl Remote {
     }
 }
 
-/// Converts a duty on a remote chain into a `Due`, the devnet's record of one duty and its outcome.
+/// Converts a duty's outcome on an external chain into the record that the devnet's report uses, a `Due`.
 ///
-/// A remote chain does not reveal arrival times. So a message that a block includes gets a dummy time of 0, which marks it as having
-/// arrived.
+/// An external beacon node does not reveal when the duty's signed message reached it. So the arrival time is a placeholder: 0 if a block
+/// included the message, and `None` otherwise.
 fn known(kind: DutyKind, duty: &ExpectedDuty) -> Due {
     let arrived_ns = duty.is_included.then_some(0);
     Due {

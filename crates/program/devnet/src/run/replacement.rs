@@ -25,9 +25,9 @@ use crate::vc::UnsignedDataLog;
 
 /// The state of an operator replacement in progress.
 pub(super) enum Replacement {
-    /// The ceremony is running.
+    /// The key ceremony that creates key shares for the new set of operators is running.
     Ceremony(JoinHandle<Result<(PathBuf, Lock), Error>>),
-    /// The new cluster is running and waiting for its first epoch.
+    /// The nodes with the new key shares are running, and are waiting for the epoch in which they take over signing from the old nodes.
     Waiting(Box<NextCluster>),
 }
 
@@ -41,7 +41,7 @@ pub(super) struct NextCluster {
 }
 
 impl Replacement {
-    /// Starts the ceremony that replaces the last operator.
+    /// Starts the key ceremony that replaces the highest-numbered operator with a new one.
     pub(super) fn begin(options: &Options, old: &Files, spec: &Spec) -> Replacement {
         let nodes = usize::from(options.nodes);
         let directories: Vec<PathBuf> = (0..nodes).map(|node| old.node(node)).collect();

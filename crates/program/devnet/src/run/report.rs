@@ -59,7 +59,8 @@ pub struct Report {
     /// Latency and traffic measurements. Only present if the run simulated network or beacon node conditions, such as delays or limited
     /// bandwidth (see `Distance`).
     pub(super) timing: Option<Timing>,
-    /// The load on the beacon nodes. Only present on the embedded chain.
+    /// How many requests each beacon node received, and how many published blocks it built. `None` if the run used an external beacon node
+    /// instead of the mock chain.
     pub(super) load: Option<Load>,
     pub(super) checks: Option<ChainChecks>,
     /// Statistics for each program that ran nodes, keyed by program name.
@@ -243,7 +244,7 @@ impl Report {
         self.problem_lines_around(missed)
     }
 
-    /// Returns true if an overloaded machine explains the missed duties in this slot.
+    /// Returns true if misses in this slot are attributed to the machine, because it was overloaded in this slot or the one before.
     fn is_explained(&self, slot: Slot) -> bool {
         self.overload.as_ref().is_some_and(|overload| overload.explains(slot))
     }
@@ -265,7 +266,8 @@ impl Report {
         }
     }
 
-    /// Returns the full list of problems, with the given lines about missed duties inserted among the others.
+    /// Returns all of the report's problems, one per line. The caller supplies the lines about missed duties in `missed`, and they are
+    /// placed just before the timing problems.
     fn problem_lines_around(&self, missed: Vec<String>) -> Vec<String> {
         let mut problem_lines = self.problems.clone();
         if let votes @ 1.. = self.other_fork_votes() {

@@ -20,7 +20,7 @@ pub enum SignedBy {
     Mixed,
 }
 
-/// The kind of signer that holds one validator's key share at one node.
+/// What signs with a validator's key share on a given node: a validator client, the node itself, or a remote signer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Signer {
     Client,
@@ -29,8 +29,8 @@ enum Signer {
 }
 
 impl SignedBy {
-    /// Returns the kind of signer that holds this validator's key share at this node. With `Mixed`, the kind rotates from node to node, so
-    /// that every validator is tested with all three.
+    /// Returns the kind of signer that holds this validator's key share at this node: a validator client, the node itself, or a remote
+    /// signer. With `Mixed`, the kind rotates from node to node, so that every validator is tested with all three.
     fn signer(self, node: usize, validator: usize) -> Signer {
         match self {
             SignedBy::Client => Signer::Client,

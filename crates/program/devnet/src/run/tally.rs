@@ -17,7 +17,7 @@ const SYNC_GAPS_KEPT: usize = 64;
 /// The totals for one kind of duty over a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Duties {
-    /// The number of duties expected.
+    /// How many duties of this kind the cluster's validators should have performed during the run.
     pub expected: u64,
     /// The number of duties whose message reached the chain. A block only counts if it arrived before attestations were due.
     pub done: u64,
@@ -58,11 +58,12 @@ pub struct Tally {
     pub slots: u64,
     /// The totals for each kind of duty. Kinds with no duties are omitted.
     pub duties: BTreeMap<DutyKind, Duties>,
-    /// The cluster's blocks.
+    /// Statistics on the blocks that the cluster proposed: how many were blinded, their blobs, and how many had the right fee recipient.
     pub blocks: Blocks,
     /// The fraction of sync committee signatures included in blocks.
     pub sync_bits: Fraction,
-    /// The slots with missing sync committee signatures, up to `SYNC_GAPS_KEPT`.
+    /// The slots with missing sync committee signatures, each with the fraction of the expected signatures that was included. Holds at most
+    /// `SYNC_GAPS_KEPT` slots.
     pub sync_gaps: Vec<(Slot, Fraction)>,
     /// The fraction of attestations with the correct head, if known.
     pub right_heads: Option<Fraction>,
@@ -116,7 +117,7 @@ impl Tally {
         duty.kind == DutyKind::Proposer && self.late_blocks.contains(&duty.slot)
     }
 
-    /// Adds a completed slot.
+    /// Adds the duty results in `record` to the totals. Call this once per slot, when that slot's results are final.
     pub(super) fn add(&mut self, slot: Slot, record: &Record, spec: &Spec) {
         self.slots += 1;
         for due in &record.due {

@@ -16,8 +16,8 @@ const LATE_NAMED: usize = 16;
 /// Latency and traffic measurements over all completed slots. `Display` prints them as lines of the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Timing {
-    /// How long each attestation took to arrive. The clock starts when a quorum of running nodes has the head, or at the latest when
-    /// attestations are due.
+    /// How long the cluster took to deliver each attestation to the mock chain. Measured from when a quorum of running nodes had the slot's
+    /// block, or from when attestations were due, whichever was earlier.
     pub(super) attestations: Latencies,
     /// The time from when the first beacon node built a block until the signed block arrived.
     pub(super) blocks: Latencies,
@@ -33,7 +33,8 @@ pub(super) struct Moments {
     /// For each cluster node, its mock beacon nodes, with the simulated faults that were active during this slot.
     pub(super) beacon_nodes: Vec<Vec<BeaconNode>>,
     pub(super) built_ns: Option<i64>,
-    /// When the block arrived, and when the chain had verified it.
+    /// When the mock chain received this slot's signed block, and when it finished verifying it, in nanoseconds into the slot. `None` if no
+    /// block arrived.
     pub(super) block_ns: Option<(i64, i64)>,
     pub(super) attestations_ns: Vec<i64>,
 }

@@ -193,7 +193,8 @@ async fn fetch_sync(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sends the fee recipient, and registrations if the client uses builders.
+/// Sends the validators' fee recipient from this simulated validator client to its cluster node. If builders are enabled, also sends signed
+/// builder registrations.
 async fn announce(session: &Arc<Session>) {
     let fee_recipient = session.node.fee_recipient;
     let preparation = |index| json!({ "validator_index": index, "fee_recipient": fee_recipient });

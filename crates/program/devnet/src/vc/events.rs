@@ -12,7 +12,7 @@ use super::{RETRY_DELAY, Session};
 /// The maximum size of one event.
 const EVENT_BYTES: usize = 64 << 10;
 
-/// A head event.
+/// The data of a `head` event from the Beacon API's event stream, which announces a new head block.
 #[derive(Deserialize)]
 struct HeadEvent {
     slot: Slot,

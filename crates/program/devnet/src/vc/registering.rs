@@ -13,8 +13,8 @@ use super::api::Failure;
 pub(super) const GAS_LIMIT: u64 = 60_000_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Submits a builder registration for every validator, signed with the client's key. Builders cannot use registrations signed with key
-/// shares, so the node sends its own instead.
+/// Submits a builder registration for every validator to the node, as an external validator client would. Each is signed with this client's
+/// key share. Builders cannot use such partial signatures, so the node sends them the cluster's fully signed registrations instead.
 pub(super) async fn register(session: &Arc<Session>) -> Result<(), Failure> {
     let (timestamp, fee_recipient) = (session.unix_now(), session.node.fee_recipient);
     let message = |pubkey: PublicKeyBytes| ValidatorRegistration {

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::{CommitteeIndex, Root, Slot, SubcommitteeIndex};
 use parking_lot::Mutex;
 
-/// The maximum number of duties whose roots are kept, enough for a few hundred slots.
+/// The maximum number of duties for which the roots of the data to sign are kept, for comparison between validator clients. This is enough
+/// for a few hundred slots.
 const ROOTS_KEPT: usize = 8192;
 
 /// The kind of data that a validator client received to sign.
@@ -13,14 +14,14 @@ const ROOTS_KEPT: usize = 8192;
 pub enum Kind {
     /// Attestation data.
     Attestation,
-    /// A block.
+    /// An unsigned beacon block to propose.
     Block,
     /// A committee's aggregate.
     Aggregate(CommitteeIndex),
     /// The head block root for a sync committee message. It does not go through consensus, so a client that sees a block late may have a
     /// different one.
     Head,
-    /// A subcommittee's contribution.
+    /// The sync committee contribution (aggregated sync committee messages) of this subcommittee.
     Contribution(SubcommitteeIndex),
     /// The payload of a block (Gloas).
     Payload,
@@ -45,7 +46,7 @@ impl UnsignedDataLog {
         }
     }
 
-    /// All recorded roots.
+    /// Returns the distinct roots of the data that the validator clients received to sign, each with its slot and kind of data.
     pub fn roots(&self) -> Vec<(Slot, Kind, Root)> {
         let roots = self.roots.lock();
         let each = |((slot, kind), roots): (&(Slot, Kind), &BTreeSet<Root>)| {

@@ -33,7 +33,8 @@ impl Filling {
         if self.node == 0 { Vec::new() } else { vec![self.node] }
     }
 
-    /// Generates the payload's filler transactions of 1 KiB each. A builder's payload also gets the builder's private transaction.
+    /// Generates the payload's filler transactions of 1 KiB each. If `by_builder` is true, appends a fixed dummy transaction that stands in
+    /// for the builder's private order flow.
     pub(super) fn transactions(
         self,
         payload: &Payload,
@@ -58,7 +59,8 @@ pub(crate) struct PayloadPlan {
 }
 
 impl PayloadPlan {
-    /// Returns the bid that commits the block to this payload. A builder signs its own bids.
+    /// Returns the bid that commits the block to this payload. For a builder's payload, the bid is signed with that builder's key. For a
+    /// self-built payload, the signature is the point at infinity.
     pub(crate) fn bid(&self, commitments: Vec<KzgCommitment>, domain: Domain) -> SignedExecutionPayloadBid {
         let payload = self.payload();
         let message = ExecutionPayloadBid {

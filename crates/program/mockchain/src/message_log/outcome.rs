@@ -9,7 +9,7 @@ use super::received::{
 /// The outcome of a slot's duties. Each list has one entry per expected duty, whether or not it was performed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotOutcome {
-    /// The attester duties.
+    /// For each validator that had to attest in the slot, whether its attestation arrived and was included in a block.
     pub attesters: Vec<AttesterOutcome>,
     /// The block, if it arrived.
     pub proposal: Option<Proposed>,
@@ -22,11 +22,11 @@ pub struct SlotOutcome {
     pub wrong_votes: WrongVotes,
     /// The head root that a correct attestation contains: the last canonical block at or before this slot.
     pub right_head: Option<Root>,
-    /// The aggregator duties.
+    /// For each attestation aggregator in this slot, whether its aggregate arrived.
     pub aggregates: Vec<AggregateOutcome>,
     /// The members of the sync committee that signs in this slot.
     pub sync_members: Vec<SyncMemberOutcome>,
-    /// The sync committee aggregator duties.
+    /// For each sync committee aggregator in this slot, whether its contribution arrived.
     pub contributions: Vec<ContributionOutcome>,
     /// How many sync committee signatures the next slot's block includes. `None` if that slot has no canonical block, which is not the
     /// members' fault.
@@ -61,10 +61,11 @@ pub struct PayloadOutcome {
     pub is_built_on: Option<bool>,
 }
 
-/// The duty of a payload committee member.
+/// The outcome of a payload timeliness committee member's duty (Gloas): whether its payload attestation arrived, and whether the next block
+/// included it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadVoterOutcome {
-    /// The validator.
+    /// The committee member that had to send the payload attestation.
     pub validator: ValidatorIndex,
     /// The attestation, if it arrived.
     pub voted: Option<PayloadVoted>,
@@ -75,7 +76,7 @@ pub struct PayloadVoterOutcome {
 /// The outcome of one validator's attester duty: whether the attestation arrived, and whether a block included it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AttesterOutcome {
-    /// The validator.
+    /// The validator that had to attest.
     pub validator: ValidatorIndex,
     /// The attestation, if it arrived.
     pub attested: Option<Attested>,
@@ -83,16 +84,20 @@ pub struct AttesterOutcome {
     pub included: Option<Slot>,
 }
 
-/// The outcome of an aggregator duty. In a committee of fewer than 32, every member aggregates and gets an entry. In a larger committee,
-/// only selection proofs reveal the aggregators. So there is one entry per received aggregate, or a single entry without an aggregator if
-/// none arrived.
+/// Whether an expected aggregate attestation arrived.
+///
+/// The spec targets 16 aggregators per committee, so in a committee of fewer than 32 every member aggregates. Each member then has an
+/// outcome.
+///
+/// In a larger committee, the mock chain cannot know the aggregators in advance. Each received aggregate then has an outcome. If none
+/// arrived, there is a single outcome with `aggregator: None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AggregateOutcome {
-    /// The committee.
+    /// The beacon committee whose attestations were to be aggregated.
     pub committee: CommitteeIndex,
     /// The aggregator, if it is known.
     pub aggregator: Option<ValidatorIndex>,
-    /// The aggregate, if it arrived.
+    /// The log entry for the aggregate attestation that `aggregator` submitted to the mock chain. `None` if none arrived.
     pub aggregated: Option<Aggregated>,
 }
 
@@ -100,13 +105,14 @@ pub struct AggregateOutcome {
 /// signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncMemberOutcome {
-    /// The validator.
+    /// The sync committee member that had to sign in this slot.
     pub validator: ValidatorIndex,
     /// The number of sync committee positions that the validator holds.
     pub positions: usize,
     /// The message, if it arrived.
     pub signed: Option<SyncSigned>,
-    /// For how many of the validator's positions the next slot's block included a signature.
+    /// How many of this validator's bits are set in the sync aggregate of the next slot's block. A validator can appear in the sync
+    /// committee more than once, and has one bit for each appearance.
     pub positions_included: usize,
 }
 
@@ -116,7 +122,7 @@ pub struct SyncMemberOutcome {
 /// per received contribution. If none arrived, it has a single outcome without an aggregator, as in [`AggregateOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionOutcome {
-    /// The subcommittee.
+    /// The index (0 to 3) of the sync subcommittee whose messages the contribution aggregates.
     pub subcommittee: SubcommitteeIndex,
     /// The aggregator, if it is known.
     pub aggregator: Option<ValidatorIndex>,

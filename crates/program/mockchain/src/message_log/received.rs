@@ -12,7 +12,7 @@ pub struct Attested {
     pub head: Root,
 }
 
-/// A slot's block.
+/// The message log's record of a block that the chain accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposed {
     /// When the block arrived, in nanoseconds after the slot's start.
@@ -21,7 +21,7 @@ pub struct Proposed {
     pub imported_ns: i64,
     /// The block root.
     pub root: Root,
-    /// The proposer.
+    /// The index of the validator that proposed the block.
     pub proposer: ValidatorIndex,
     /// The fee recipient; the zero address if the proposer's client sent none.
     pub fee_recipient: Address,
@@ -75,7 +75,7 @@ pub struct Registered {
     pub gas_limit: u64,
 }
 
-/// A voluntary exit.
+/// The log entry for a voluntary exit that the mock chain accepted: when it arrived, was included in a block, and takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exited {
     /// The slot in which the exit arrived.
@@ -97,7 +97,7 @@ pub struct Revealed {
     pub by_builder: bool,
 }
 
-/// A member's payload attestation.
+/// The message log's record of a payload attestation from one member of the payload timeliness committee (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadVoted {
     /// When the payload attestation arrived, in nanoseconds after the slot's start.
@@ -108,12 +108,12 @@ pub struct PayloadVoted {
     pub is_there: bool,
 }
 
-/// A proposer's preferences.
+/// The log entry for accepted proposer preferences (Gloas), in which a proposer announces the fee recipient for its upcoming block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Preferred {
     /// When the preferences arrived, in nanoseconds since genesis.
     pub arrived_ns: i64,
-    /// The proposer.
+    /// The index of the validator that signed these preferences for its upcoming block proposal.
     pub validator: ValidatorIndex,
     /// The requested fee recipient.
     pub fee_recipient: Address,

@@ -26,7 +26,8 @@ struct Part {
 }
 
 impl AggregatePool {
-    /// Adds a valid aggregate. Most aggregators of a committee submit the same one.
+    /// Adds a valid aggregate, unless the pool has one with the same data, committee and bits. Such duplicates are common, because most
+    /// aggregators of a committee submit the same aggregate.
     pub(crate) fn add(
         &mut self,
         data: AttestationData,

@@ -7,7 +7,7 @@ use eth::{PayloadAttestationData, Root, SignatureBytes, Slot, ValidatorIndex};
 
 use super::super::contents::{PAYLOAD_VOTES, PayloadVotes};
 
-/// Accepted payload attestations by their data.
+/// The accepted payload attestation signatures, grouped by slot and then by the `PayloadAttestationData` that they sign.
 #[derive(Debug, Default)]
 pub(crate) struct PayloadPool {
     votes: BTreeMap<Slot, BTreeMap<PayloadAttestationData, BTreeMap<ValidatorIndex, Signature>>>,

@@ -36,7 +36,8 @@ impl SyncPool {
         self.messages.entry((slot, root)).or_default().insert(validator, signature);
     }
 
-    /// Adds a valid contribution.
+    /// Stores an already validated sync committee contribution for subcommittee `index`. For each slot, block root and subcommittee, only
+    /// the contribution with the most participants is kept.
     pub(crate) fn add_contribution(&mut self, slot: Slot, root: Root, index: SubcommitteeIndex, part: Part) {
         let parts = self.contributions.entry((slot, root)).or_default();
         if parts.get(&index).is_none_or(|known| known.positions.len() < part.positions.len()) {
@@ -44,13 +45,13 @@ impl SyncPool {
         }
     }
 
-    /// Drops everything that is too old for a block.
+    /// Drops the sync committee messages and contributions for slots before `slot`.
     pub(crate) fn forget_before(&mut self, slot: Slot) {
         self.messages = self.messages.split_off(&(slot, Root::ZERO));
         self.contributions = self.contributions.split_off(&(slot, Root::ZERO));
     }
 
-    /// Whether a member signed that block in that slot.
+    /// Whether the pool has any sync committee message for `slot` that signs the block `root`.
     pub(crate) fn has_messages(&self, slot: Slot, root: Root) -> bool {
         self.messages.contains_key(&(slot, root))
     }
@@ -88,7 +89,11 @@ impl SyncPool {
         }
     }
 
-    /// Extends the aggregate `start` with the messages for the positions that it does not cover yet.
+    /// Aggregates the pool's sync committee messages for `slot` and block `root`. `members` lists the validator at each position of the
+    /// aggregate.
+    ///
+    /// If `start` is given, extends that aggregate, skipping the positions that it already covers. Returns `None` if there are no
+    /// signatures at all.
     fn add_up(
         &self,
         slot: Slot,

@@ -25,7 +25,7 @@ impl SyncCommittee {
         self.positions.iter().copied().collect()
     }
 
-    /// A validator's positions.
+    /// Returns the positions that `validator` holds in this sync committee. A validator can hold several.
     pub(crate) fn positions_of(&self, validator: ValidatorIndex) -> Vec<SyncCommitteePosition> {
         let mine = self.positions.iter().enumerate().filter(|(_, member)| **member == validator);
         mine.map(|(position, _)| SyncCommitteePosition(position as u64)).collect()
@@ -37,7 +37,7 @@ impl SyncCommittee {
         self.positions.chunks(self.subcommittee_size()).nth(at)
     }
 
-    /// Every subcommittee.
+    /// Iterates over the indices of the four sync subcommittees.
     pub(crate) fn subcommittees() -> impl Iterator<Item = SubcommitteeIndex> {
         (0..SYNC_SUBCOMMITTEES).map(SubcommitteeIndex)
     }

@@ -92,7 +92,7 @@ pub(super) async fn subscribe_committees(body: Bytes) -> Result<StatusCode, Erro
     Ok(StatusCode::OK)
 }
 
-/// Like `subscribe_committees`, for the sync committee.
+/// Handles a request to subscribe to sync committee subnets. Only checks the request's format, because the mock chain has no subnets.
 pub(super) async fn subscribe_sync(body: Bytes) -> Result<StatusCode, ErrorReply> {
     read_json::<Vec<SyncSubscription>>(&body)?;
     Ok(StatusCode::OK)

@@ -1,5 +1,5 @@
-//! Handlers for the state's pending deposits, withdrawals and consolidations, and for the rehearsal routes that are not part of the Beacon
-//! API.
+//! Handlers for the beacon state's pending deposits, withdrawals and consolidations. Also has the routes outside the Beacon API that the
+//! local test cluster of `phalanx rehearsal` uses, such as for making deposits.
 
 use axum::body::Bytes;
 use axum::extract::{Path, State};

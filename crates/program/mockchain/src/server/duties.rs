@@ -1,4 +1,4 @@
-//! Requests for duties and liveness.
+//! The mock chain's Beacon API handlers for validator duties and validator liveness.
 
 use axum::body::Bytes;
 use axum::extract::{Path, State};

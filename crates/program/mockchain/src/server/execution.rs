@@ -1,4 +1,4 @@
-//! The JSON-RPC server of a rehearsal's execution client, with the methods that Phalanx calls.
+//! A mock execution client for the local test cluster of `phalanx rehearsal`. It serves only the JSON-RPC methods that Phalanx calls.
 
 use axum::body::Bytes;
 use axum::extract::State;

@@ -12,8 +12,8 @@ use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
-/// How long computing rewards keeps the mock beacon node busy, in eighths of a slot. If the node has to replay a finalized state,
-/// `REPLAY_STEPS` applies instead. Neither value is based on measurements.
+/// How long a rewards request keeps the mock beacon node busy, in steps of one eighth of a slot. `REPLAY_STEPS` applies instead if the node
+/// simulates replaying blocks to rebuild an old state. Neither value is based on measurements.
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 
@@ -53,8 +53,8 @@ fn slot_to_build(path: &str) -> Option<Slot> {
     slot.parse().ok().map(Slot)
 }
 
-/// Applies the client's quirks to a rewards request, by failing it or by keeping the beacon node busy. `rewards` is the end of the path,
-/// such as `attestations/7`.
+/// Imitates how the consensus client that this mock beacon node simulates handles a rewards request: it may fail the request, or stay busy
+/// for a while. `rewards` is the end of the request path, such as `attestations/7`.
 fn begin_rewards(chain: &Served, rewards: &str) -> Result<(), ErrorReply> {
     let (node, state) = (chain.node(), chain.state());
     let (kind, id) = rewards.split_once('/').unwrap_or_default();

@@ -135,7 +135,8 @@ pub(super) async fn produce_v4_with_builders(
     produce_apart(&chain, &headers, slot, query, winner, winner_url).await
 }
 
-/// Produces a Gloas block, whose payload is published separately.
+/// Responds to a block production request from Gloas on, when the block and its execution payload are separate objects. The response omits
+/// the payload unless `query.include_payload` is set.
 async fn produce_apart(
     chain: &Served,
     headers: &HeaderMap,

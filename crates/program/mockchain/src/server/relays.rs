@@ -1,4 +1,5 @@
-//! The status route of a rehearsal's relays, which a node queries directly. The relays' bids come through the beacon node.
+//! The status route of the mock MEV relays in the local test cluster of `phalanx rehearsal`. A Phalanx node queries this route directly,
+//! but gets the relays' bids through the beacon node.
 
 use axum::extract::Path;
 use axum::http::StatusCode;

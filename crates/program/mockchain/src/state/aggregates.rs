@@ -15,7 +15,7 @@ use super::super::rejection::Rejection;
 use super::ChainState;
 use super::message::{Claim, Taken, ValidatorMessage, holding};
 
-/// A received aggregate.
+/// A `SignedAggregateAndProof` that was submitted to the mock chain, split into its parts for validation.
 pub(crate) struct ReceivedAggregate {
     message: AggregateAndProof,
     aggregate: Attestation,

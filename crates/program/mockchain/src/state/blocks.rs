@@ -20,7 +20,7 @@ use super::super::tree::Block;
 use super::ChainState;
 use super::message::Claim;
 
-/// A received block.
+/// A signed block that was submitted to the mock chain for validation, with its arrival time.
 pub(crate) struct Arrival<'a> {
     pub(crate) at_ns: i64,
     /// When the block's signatures were verified, in nanoseconds since genesis.
@@ -31,7 +31,8 @@ pub(crate) struct Arrival<'a> {
     pub(crate) blinded: bool,
 }
 
-/// The signatures to verify before a block is validated.
+/// All signatures in a block, each as a `Claim`: the signature with the public keys and signing root to verify it against. They are
+/// verified before the rest of the block is checked.
 pub(crate) struct BlockClaims {
     /// The proposer's signature over the block.
     block: Claim,
@@ -39,7 +40,8 @@ pub(crate) struct BlockClaims {
     randao: Claim,
     /// The signature of each attestation in the block. `None` if an attestation's bits do not match its committees.
     aggregates: Vec<Option<Claim>>,
-    /// The signature of each exit in the block. `None` if an exit's validator is unknown.
+    /// One entry for each voluntary exit in the block, with what is needed to verify its signature. An entry is `None` if that exit's
+    /// validator is unknown.
     exits: Vec<Option<Claim>>,
     /// The sync aggregate's signature. `None` if it has no signers.
     sync: Option<Claim>,
@@ -59,7 +61,8 @@ pub(crate) struct BlockChecks {
 }
 
 impl BlockClaims {
-    /// All signatures as a list.
+    /// Returns all of the block's signatures to verify, in the order of this struct's fields. An entry is `None` if it cannot be verified,
+    /// for example because it has no signers or an unknown one.
     pub(crate) fn list(&self) -> Vec<Option<Claim>> {
         let proposer = [Some(self.block.clone()), Some(self.randao.clone())];
         let operations = self.aggregates.iter().chain(&self.exits).cloned();
@@ -67,7 +70,9 @@ impl BlockClaims {
         proposer.into_iter().chain(operations).chain(committees).collect()
     }
 
-    /// Maps the verification results, given in the order of `list`, back to the parts of the block.
+    /// Converts a flat list of signature verification results into named results for the block signature, the RANDAO reveal, the
+    /// attestations and so on. `verified` must have one entry per signature in `self.list()`, in the same order. `None` marks an invalid
+    /// signature.
     pub(crate) fn checks(&self, verified: &[Option<Signature>]) -> BlockChecks {
         assert_eq!(verified.len(), self.list().len(), "one result for each claim");
         let mut holds = verified.iter().map(Option::is_some);

@@ -1,4 +1,4 @@
-//! Adds a valid block and updates the head.
+//! Inserts a validated block into the mock chain's block tree, updates the head, and produces the resulting beacon node events.
 
 use eth::{Epoch, Root, SignedProposal};
 
@@ -56,8 +56,10 @@ impl ChainState {
         self.messages.proposals.entry(slot).or_insert(proposed);
     }
 
-    /// Returns a reorg event if the new head is on another branch. If this is the scenario's reorg, it also reshuffles the duties whose
-    /// dependent root changed.
+    /// Returns a reorg event if the new head does not descend from `old_head`.
+    ///
+    /// If this is the reorg that the test configured in `Scenario::reorg`, and it changes the dependent root, the duties are also
+    /// reshuffled from the next epoch on.
     fn reorganize(&mut self, old_head: &Block) -> Option<Event> {
         let head = self.tree.head();
         let (slot, new_head, new_state) = (head.header.slot, head.root, head.header.state_root);

@@ -13,7 +13,8 @@ use super::super::tree::Block;
 use super::{BlockRequest, ChainState};
 
 impl ChainState {
-    /// Extends the fork that starts in slot `from` with blocks up to slot `until`. Returns the block of that slot.
+    /// Extends the simulated minority fork that starts in slot `from` with blocks up to slot `until`. Returns the fork's block at `until`,
+    /// or `None` if a block cannot be built.
     pub(crate) fn grow_other_fork(&mut self, from: Slot, until: Slot) -> Option<&Block> {
         let behaviour = Behaviour { view: View::Forked(from), ..Behaviour::default() };
         let node = BeaconNode { behaviour, ..BeaconNode::default() };
@@ -73,7 +74,8 @@ impl ChainState {
         Some(block)
     }
 
-    /// Whether a block is on a fork that the chain considers invalid.
+    /// Whether the block is on one of the simulated minority forks, which exist only for faulty beacon nodes to follow. Such a block never
+    /// becomes canonical.
     pub(super) fn is_of_other_fork(&self, root: &Root) -> bool {
         self.tree.any_block(root).is_some_and(|block| block.other_fork.is_some())
     }

@@ -163,8 +163,14 @@ impl ChainState {
     }
 }
 
-/// Pairs each expected aggregator with its message, if one arrived. In a small committee, every member is an aggregator. In a large one,
-/// the aggregators are not known in advance, so the result has one entry per received message, or a single `(None, None)` if none arrived.
+/// Returns one `(aggregator, message)` pair for each aggregate expected from a committee. `came` holds the messages that arrived. `members`
+/// lists the committee's distinct validators, and `positions` is its size. A validator can hold several positions in a sync subcommittee.
+///
+/// The spec aims for 16 aggregators, and its formula selects every member if there are fewer than 32 positions. Each member then has a
+/// pair, with `None` for a missing message.
+///
+/// In a larger committee, the aggregators are not known in advance, so each received message has a pair. If none arrived, a single `(None,
+/// None)` stands for the missed duty.
 fn due<T: Copy>(
     members: &[ValidatorIndex],
     positions: usize,

@@ -92,8 +92,10 @@ impl ChainState {
         Ok(())
     }
 
-    /// Called when the payload of `block` has arrived in time. Logs as rejected every earlier payload attestation that reported this
-    /// payload as absent. Those validators should have waited for the deadline.
+    /// Logs as rejected each payload attestation already received that reports the payload of `block` as absent.
+    ///
+    /// Call this when that payload arrives before its deadline. Those attestations are then wrong: a validator may only vote "absent" once
+    /// the deadline has passed.
     pub(super) fn name_denials(&mut self, slot: Slot, block: Root) {
         let of_slot = (slot, ValidatorIndex(0))..=(slot, ValidatorIndex(u64::MAX));
         let votes = self.messages.payload_votes.range(of_slot);

@@ -18,14 +18,14 @@ use super::super::tree::{Block, ExecutionBlock, Promised};
 use super::ChainState;
 use super::message::{Claim, Taken, ValidatorMessage, holding};
 
-/// A received payload.
+/// A signed execution payload envelope that was submitted to the chain and is waiting to be validated.
 pub(crate) struct ReceivedPayload {
     signed: SignedExecutionPayloadEnvelope,
     blobs: BlobSource,
     fingerprint: Root,
 }
 
-/// Where the blobs of a received payload are.
+/// Whether an execution payload's blobs were submitted with it, or must come from the beacon node that built the block.
 pub(crate) enum BlobSource {
     /// The blobs and their proofs were submitted with the payload.
     Included((CellProofs, Blobs)),
@@ -43,11 +43,11 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Rejects a resubmission of a known payload if it comes without blobs, and the receiving beacon node did not build the payload and so
-    /// has no blobs either.
+    /// Checks a payload that the chain already has, and that is submitted again. The beacon node needs its blobs, as for a first
+    /// submission. So this rejects it if the request has no blobs and this beacon node did not build it.
     ///
-    /// This rejection does not mean that the submitting node misbehaved. A node legitimately resubmits a payload that its own beacon node
-    /// has not seen yet.
+    /// The rejection does not mean that the sender misbehaved. A Phalanx node may resubmit a payload because its own beacon node has not
+    /// seen it yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)
@@ -117,8 +117,10 @@ impl ChainState {
         if belong { Ok(block) } else { Err(Rejection::WrongPayload("blobs")) }
     }
 
-    /// Adds the payload of a known block. If the payload arrived in time, earlier payload attestations that reported it as absent were
-    /// premature, and are logged as rejected.
+    /// Adds the payload of a known block.
+    ///
+    /// If the payload arrived before its deadline, logs as rejected any payload attestation that has already reported it as absent. That
+    /// validator should have waited for the deadline.
     fn reveal(&mut self, signed: SignedExecutionPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
         let root = signed.message.beacon_block_root;
         let event = {
@@ -197,8 +199,10 @@ impl ChainState {
         CommitteeIndex(u64::from(is_reported && arrived.is_some()))
     }
 
-    /// Checks the attestation data's `index`. If the head's payload was still in transit at the start of the slot, both 0 and 1 are
-    /// accepted.
+    /// Checks the attestation data's `index`. Since Gloas, it must be 1 if `head` is from an earlier slot and its payload has arrived, and
+    /// otherwise 0.
+    ///
+    /// If that payload arrived only after the attestation's slot began, 0 is accepted too.
     pub(super) fn check_index(&self, data: &AttestationData, head: &Block) -> Result<(), Rejection> {
         let expected = self.payload_index(head, data.slot);
         let came_meanwhile = |promised: &Promised| {

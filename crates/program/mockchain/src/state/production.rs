@@ -1,4 +1,4 @@
-//! Produces blocks.
+//! Builds the unsigned blocks that the mock beacon nodes return to proposers.
 
 mod packing;
 
@@ -25,7 +25,8 @@ pub(crate) struct BlockRequest {
     pub(crate) slot: Slot,
     pub(crate) randao_reveal: SignatureBytes,
     pub(crate) graffiti: Graffiti,
-    /// The weight of a builder's block, in percent. With 0, the client wants no builder block.
+    /// The Beacon API's `builder_boost_factor`: the percentage by which to multiply a builder's bid before comparing it with the local
+    /// payload. The mock chain only distinguishes 0, which rules out a builder's block.
     pub(crate) builder_boost_factor: u64,
     /// The builder with the best bid, from Gloas on.
     pub(crate) winner: Builder,
@@ -85,17 +86,17 @@ impl ChainState {
         })
     }
 
-    /// Returns the parameters for the dummy transactions and extra data in a beacon node's payload. A builder's payload is the same on
-    /// every beacon node.
+    /// Returns the `Filling` that determines the dummy content of a payload from beacon node number `node`. Locally built payloads differ
+    /// between beacon nodes. A builder's payload is the same on all of them.
     pub(super) fn filling(&self, node: u8, by_builder: bool) -> Filling {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
 
-    /// Records that a beacon node has built a block. If `kept` is set, also stores that unsigned block, for use when the signed block is
-    /// submitted.
+    /// Records that a mock beacon node has built the block with this `root`.
     ///
-    /// Before Gloas, a builder's block is stored until its epoch ends. From Gloas on, only the latest slot's blocks are stored, so that
-    /// their payloads can be requested.
+    /// `kept` is the full unsigned block, if it is needed later. Before Gloas, a builder's block is needed to unblind the signed block, and
+    /// is kept until the end of the next epoch. From Gloas on, a block is needed to serve its payload, and is dropped once a later slot's
+    /// block is stored.
     pub(crate) fn note_built(
         &mut self,
         request: &BlockRequest,

@@ -10,7 +10,7 @@ use super::super::constants::{EPOCHS_KEPT, GWEI_PER_ETH};
 use super::super::tree::Block;
 use super::ChainState;
 
-/// `get_base_reward_per_increment`, Gwei for each ETH.
+/// The base reward per epoch for each ETH of effective balance, in Gwei. This is the spec's `get_base_reward_per_increment`.
 const BASE_REWARD: i64 = 342;
 /// The reward or penalty per sync committee position and block, in Gwei.
 const POSITION_REWARD: i64 = 22_830;

@@ -7,7 +7,8 @@ use super::super::event::Event;
 use super::super::rejection::Rejection;
 use super::ChainState;
 
-/// `MIN_SLASHING_PENALTY_QUOTIENT_ELECTRA`.
+/// A slashed validator immediately loses its effective balance divided by this number (`MIN_SLASHING_PENALTY_QUOTIENT_ELECTRA` in the
+/// spec).
 const PENALTY_QUOTIENT: u64 = 4_096;
 
 impl ChainState {

@@ -27,7 +27,7 @@ pub(crate) struct Stake {
     pub(crate) effective: u64,
     /// The epoch from which the validator is eligible for activation.
     pub(crate) eligible: Option<Epoch>,
-    /// The total paid out to the validator's withdrawal address.
+    /// The total paid out to the validator's withdrawal address, in Gwei.
     pub(crate) withdrawn: u64,
     /// The slot of the block that slashed the validator.
     pub(crate) slashed_in: Option<Slot>,

@@ -1,4 +1,5 @@
-//! Tallies the duties of the validators that were deposited during a rehearsal.
+//! Counts the performed and missed duties of the user's validators in the local test cluster of `phalanx rehearsal`. These are the
+//! validators deposited after genesis.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Fetches the block headers that the engine needs to validate a duty's value.
+//! Fetches the block headers that the duty engine needs to validate attestation data or a block before the cluster agrees on it.
 
 use std::ops::ControlFlow;
 

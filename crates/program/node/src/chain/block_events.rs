@@ -59,7 +59,8 @@ impl BlockWatch {
         Ok(())
     }
 
-    /// Records the block's processing time, now that the beacon node has announced it as its head.
+    /// Records the time from the beacon node first seeing `block` on gossip until `now`, when it announced the block as its head. Does
+    /// nothing unless `block` is the latest one that it saw on gossip.
     pub(super) fn note_head(&mut self, beacon_node: &str, block: Root, now: Time) {
         if let Some((_, seen)) = self.seen.take_if(|(seen, _)| *seen == block) {
             self.metrics.processed(beacon_node, since(seen, now));

@@ -20,7 +20,7 @@ pub(crate) struct Builders {
     /// Whether builder blocks are enabled. If the operator has not set `builder-api`, `follows_peers` is true and this value follows the
     /// majority of the operators.
     pub(crate) are_wanted: AtomicBool,
-    /// Whether the operator lets the peers' settings decide if builder blocks are enabled.
+    /// True if the operator has not set `builder-api`. This node then enables builder blocks if the majority of the operators do.
     pub(crate) follows_peers: bool,
     /// The weight of a bid relative to the beacon node's own payload, in percent, if the operator has chosen one.
     pub(crate) chosen_boost: Option<u64>,
@@ -47,11 +47,15 @@ impl Builders {
         self.list.borrow().with_own(&self.own)
     }
 
-    /// Returns the weight of a builder's bid relative to the local payload, in percent.
+    /// Returns the Beacon API's `builder_boost_factor`: the weight of a builder's bid relative to the local payload, in percent. It is 0 if
+    /// the node uses no builders.
     ///
-    /// Before Gloas, bids come from relays that the operator chose, so by default any bid wins. From Gloas on anyone may bid, so by default
-    /// a bid must pay more than the local payload. That stricter default also applies if the node takes its builder setting from its peers,
-    /// because its operator never agreed to accept bids below the local payload's value.
+    /// Unless the operator has chosen a factor, these defaults apply:
+    ///
+    /// - Before Gloas, any bid wins, because bids come from relays that the operator chose.
+    /// - From Gloas on, a bid must pay more than the local payload, because anyone may bid.
+    /// - Before Gloas, that stricter rule also applies if builders are enabled only by the peers' majority. This operator never agreed to
+    ///   accept lower bids.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
@@ -63,10 +67,11 @@ impl Builders {
 }
 
 impl ChainClient {
-    /// Returns the builder authorizations to sign for the epoch's proposals in future slots. Empty before Gloas.
+    /// Returns the `BuilderRequestAuth` messages to sign for the epoch's future proposals, each with its validator's key. Such a message
+    /// authenticates the proposer to one builder when requesting a bid. Empty before Gloas.
     ///
-    /// A node signs them even if its own boost factor is 0. Another node may lead the proposal, and needs this node's partial signature to
-    /// request bids.
+    /// A node signs them even if it wants no builder blocks itself. Another node may be the consensus leader for the block, and needs this
+    /// node's partial signature to request bids.
     pub(crate) fn wanted_builder_requests(
         &self,
         resolved: &EpochDuties,
@@ -87,8 +92,11 @@ impl ChainClient {
         requests
     }
 
-    /// Stores `requests`, which authorize asking builders for bids, until their proposal slots. Also submits each proposer's builder
-    /// preferences to the beacon nodes, for the builders that `requests` name.
+    /// Stores `requests` for use in their proposal slots. Each is a proposer's signed authorisation to request a bid from one builder
+    /// (Gloas).
+    ///
+    /// Also submits each authorisation to the beacon nodes as a builder preference, together with the builder's URL and the highest
+    /// promised payment that the cluster trusts it for.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,

@@ -1,11 +1,12 @@
 //! Finds the cluster's blocks, attestations and sync committee messages that are on chain although this node did not publish them.
 //!
 //! Peers may complete a duty without this node: their partial signatures arrived here late or never, or the local beacon node accepted
-//! nothing. Such a duty is not missed. So this module sends the engine a `Published` input before the engine reports the duty's outcome.
+//! nothing. This module tells the duty engine that such a duty was published (`Input::Published`), before the engine would report it as
+//! missed.
 //!
-//! Before Gloas this is the usual case for a block, because the node that holds the payload publishes the block. A head event reveals that
-//! block immediately. Without a head event, this module requests the block's header in the last sixth of the slot. The engine reports the
-//! duty when the slot ends.
+//! Before Gloas this is the usual case for a block, because it is published by the node that has its execution payload. A head event
+//! reveals that block immediately. Without a head event, this module requests the block's header in the last sixth of the slot, because the
+//! engine reports the proposal's outcome when the slot ends.
 
 use std::collections::BTreeSet;
 
@@ -23,11 +24,11 @@ use super::ChainClient;
 const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
-    /// Detects that a peer has published the cluster's block. Returns a `Published` input for the engine if `head` is the block that the
-    /// cluster agreed on for a pending proposal.
+    /// Detects that a peer has published the cluster's block. If `head` is the block that the cluster agreed on for a pending proposal,
+    /// returns the `Input::Published` that reports this to the duty engine.
     ///
-    /// This is needed only before Gloas, when publishing is left to the node that holds the payload. From Gloas on, this node publishes the
-    /// block itself, so the result is always `None`.
+    /// This is needed only before Gloas, when the nodes may agree on a blinded block and leave publishing to the node that built it. From
+    /// Gloas on, every node publishes the block, so the result is always `None`.
     pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
         let spec = &self.config.spec;
         if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas
@@ -39,8 +40,8 @@ impl ChainClient {
         Some(self.published_by_peer(proposal, head.root))
     }
 
-    /// Returns the `Published` input for an agreed block that a peer has published and a beacon node already has. Also schedules inclusion
-    /// checks for the block, because it may still be orphaned.
+    /// Returns the `Input::Published` that tells the duty engine that the cluster's block has reached a beacon node, because a peer
+    /// published it. Also schedules checks that the block stays on chain, because it may still be orphaned.
     fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
         self.await_block(duty, block);
         Input::Published {
@@ -107,10 +108,11 @@ impl ChainClient {
         Ok(done)
     }
 
-    /// Returns true if the on-chain block in this duty's slot is accepted as the cluster's proposal. Returns false if the block cannot be
-    /// fetched, or differs from `decided`, the block that the cluster agreed on.
+    /// Returns true if this node can count the on-chain block in the duty's slot as the cluster's proposal. The block then gets the same
+    /// checks for being orphaned as one that this node published.
     ///
-    /// An accepted block may still be orphaned, so it gets the same inclusion checks as a block that this node has published.
+    /// `decided` is the block that the cluster agreed on. If it is `None`, any block in the slot counts. Returns false if the block differs
+    /// from `decided`, or cannot be fetched.
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
         let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {

@@ -75,7 +75,8 @@ impl ChainClient {
         known
     }
 
-    /// Returns the dependent root of the epoch's attester duties, if the head event contained it.
+    /// Returns the dependent root of the attester duties in `epoch`, taken from the beacon node's event for the current head. `None` if the
+    /// event lacks it, or if `epoch` is neither the head's epoch nor the next.
     fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
         let head = (*self.state.head.lock())?;
         let root = match epoch.0.checked_sub(self.config.spec.epoch_of(head.slot).0)? {
@@ -86,8 +87,10 @@ impl ChainClient {
         if root.is_zero() { None } else { Some(root) }
     }
 
-    /// Returns the cluster's validators by index. A retry reuses the known indices instead of refreshing them, because that is the heaviest
-    /// query of all.
+    /// Returns the cluster's validators by validator index, or `None` if no beacon node has provided the indices yet.
+    ///
+    /// If `requests` retries a duty fetch from the same slot, the cached indices are reused, because looking them up is the node's most
+    /// expensive beacon node query.
     async fn indices_for(&self, requests: &DutyRequests) -> Option<Indices> {
         let known = self.known_indices();
         if requests.is_repeated && !known.is_empty() {
@@ -110,8 +113,8 @@ impl ChainClient {
         indices
     }
 
-    /// Updates the status with whether the current epoch's duties are missing. They are reported only after a slot has passed, because a
-    /// retry may succeed.
+    /// Updates the flag that tells `phalanx status` that some of the current epoch's duties could not be fetched. The flag is set only if
+    /// they are still missing in a later slot, because a retry may succeed.
     fn show_lacking_duties(&self) {
         let spec = &self.config.spec;
         let slot = self.current_slot();
@@ -186,7 +189,8 @@ impl ChainClient {
         false
     }
 
-    /// Subscribes the beacon nodes to the subnets for the duties that were just fetched.
+    /// Subscribes the beacon nodes to the subnets for newly fetched duties. `ended` lists the kinds of duty whose requests have just
+    /// finished. Other kinds, and those whose request failed, are skipped.
     fn subscribe_duties(&self, duties: &EpochDuties, ended: &[DutyKind]) {
         let is_new = |kind| ended.contains(&kind) && !duties.unknown.contains(&kind);
         if is_new(DutyKind::Proposer) {

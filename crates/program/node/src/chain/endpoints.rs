@@ -1,10 +1,11 @@
-//! Polls each beacon node's status, and applies the engine's assessment of all of them to their ranking, the node's readiness and the log.
+//! Polls the health of each beacon node. The duty engine compares the results, and this module applies its conclusions: it sets the order
+//! in which beacon nodes are queried, updates the node's readiness, and logs changes.
 //!
-//! | request | when |
-//! |---|---|
-//! | sync status | each slot, and at least every six seconds |
-//! | peer count | once an epoch, every four slots while the endpoint is behind, and with each sync status while it is zero |
-//! | client names and version | at startup, after a reconnect, and every 16 epochs; each epoch while a name is missing from the response |
+//! | request | usual interval | also sent |
+//! |---|---|---|
+//! | sync status | one slot, or six seconds if that is shorter | |
+//! | peer count | one epoch | every four slots while the beacon node is behind; with each sync status while it has no peers |
+//! | client names and version | 16 epochs | at startup; after a reconnect; each epoch while a name is unknown |
 //!
 //! With slots shorter than twelve seconds, the per-epoch requests are less frequent. See [`slow_intervals`].
 
@@ -88,7 +89,8 @@ impl Findings {
         !(status.is_syncing || stays_optimistic || status.el_offline || has_stalled)
     }
 
-    /// How far the endpoint lags, if another beacon node of the cluster has a later head.
+    /// Returns how many slots the beacon node at index `position` is behind the best known head. `None` unless it is classed as behind and
+    /// some operator's node has reported a later head.
     fn slots_behind_peers(&self, position: usize) -> Option<u64> {
         let own = self.overview.local.get(position)?;
         let mut heads = self.overview.reports.iter().flatten().map(|report| report.head_slot);
@@ -114,7 +116,8 @@ impl Findings {
 }
 
 impl ChainClient {
-    /// Polls the endpoint. Returns when the engine has stopped.
+    /// Keeps polling the beacon node at index `position` for its sync status, peer count and client names. Returns only when the duty
+    /// engine, which receives the results through `inputs`, has stopped.
     pub(super) async fn poll(&self, position: usize, inputs: &mpsc::Sender<Input>) {
         let responded = Notify::new();
         tokio::select! {
@@ -223,7 +226,8 @@ impl ChainClient {
         event_log::log_beacon_node_connected(&self.config.client.endpoints()[position], client, is_synced);
     }
 
-    /// Discards the polled state of a spare beacon node that is no longer needed.
+    /// Forgets the sync status and peer count of the beacon node at index `position`. Called when a spare, which is only queried while no
+    /// other beacon node is healthy, goes idle again.
     pub(super) fn forget_endpoint(&self, position: usize) {
         self.config.status.note_degradation(Degradation::Events(position), None);
         self.update_findings(|findings| {
@@ -285,7 +289,8 @@ impl ChainClient {
         self.update_findings(|findings| findings.overview = Arc::clone(overview));
     }
 
-    /// Records and logs a beacon node's new condition, along with the problem that requests to it have run into.
+    /// Records and logs a change in a beacon node's health, such as from healthy to syncing. If it is now unhealthy, the log line includes
+    /// its recent request error, if any.
     pub(crate) fn note_condition(&self, source: BeaconNodeId, condition: Condition) {
         let client = &self.config.client;
         let position = usize::from(source.0);
@@ -328,15 +333,16 @@ impl ChainClient {
     }
 }
 
-/// Returns two polling intervals: one for a beacon node's peer count, and one for its client name while that is unknown.
+/// Returns the polling intervals `(peer count, client name)` for a beacon node. The second applies only while the name is unknown.
 ///
-/// Both are normally one epoch. With slots shorter than 12 seconds, they are two and four epochs. Such a chain already needs two requests
-/// per slot for sync status and attestation data, so these polls should add at most one request per epoch.
+/// Both are normally one epoch. With slots shorter than 12 seconds, the peer count is polled every two epochs and the name every four. This
+/// limits the load on the beacon node, since other requests are already more frequent on such a chain.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }
 
-/// Identifies a beacon node's consensus and execution clients by the names that it reported, or else by their codes.
+/// Identifies a beacon node's consensus and execution clients from the names that it reported. For an unrecognised name, uses the reported
+/// two-letter client code, such as `LH`.
 fn clients_of(names: &ClientNames) -> Clients {
     let code = |layer, client: &ClientName| {
         let by_letters = || ClientCode::new(client.code.as_ref()?.as_bytes().try_into().ok()?);

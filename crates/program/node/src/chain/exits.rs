@@ -43,8 +43,8 @@ impl ChainClient {
         self.submit_exit(key, &exit).await
     }
 
-    /// Returns false if the operator has dropped the exit. Peers resend their signatures after each restart, which would otherwise complete
-    /// the exit again.
+    /// Returns false if the operator has cancelled this voluntary exit with `phalanx exit drop`. Peers resend their partial signatures
+    /// after each restart, so without this check the node would combine them again and publish the exit.
     async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
         let store = self.config.complete_exits.clone();
         let epoch = exit.message.epoch;
@@ -78,8 +78,8 @@ impl ChainClient {
         outcome == Outcome::Published
     }
 
-    /// Stores the exits that the operator has not dropped, and retries until that succeeds. A failing disk must not block the exits, so
-    /// they are submitted from memory in the meantime.
+    /// Saves fully signed exits to disk, except those that the operator has cancelled with `phalanx exit drop`. Retries until that
+    /// succeeds. A failing disk must not block the exits, so they are submitted from memory in the meantime.
     async fn store_exits(&self, complete: Exits) {
         let mut exits = Vec::new();
         for (key, exit) in complete {

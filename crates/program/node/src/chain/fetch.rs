@@ -1,4 +1,5 @@
-//! Fetches the value that this node would propose for a duty from the beacon nodes. The engine decides whether to use the response.
+//! Fetches a duty's unsigned data, such as attestation data or a block, from the beacon nodes. The duty engine decides whether to offer
+//! that data to the cluster's consensus.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +24,11 @@ use super::{ChainClient, ChainConfig, id};
 const WEI_IN_GWEI: u128 = 1_000_000_000;
 
 impl ChainClient {
-    /// Fetches a value for the duty, from `source` alone if that is set. `head` is the latest head that was announced.
+    /// Fetches the duty's unsigned data, such as attestation data or a block, and returns the result as an input for the duty engine. If
+    /// `source` is set, only that beacon node is queried.
+    ///
+    /// `head` is the latest announced chain head. It is used to look up a new block's parent early, and to skip the optimistic sync check
+    /// for data based on an already verified head.
     pub(crate) async fn fetch(
         self,
         duty: Duty,

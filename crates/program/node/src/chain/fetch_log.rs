@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use duty::{BeaconNodeId, Duty};
 
-/// How many duties are remembered. Each kind has at most one in a slot, and requests end within an epoch.
+/// The maximum number of duties whose fetch results `FetchLog` keeps. This is enough because a duty's requests end within an epoch, and a
+/// slot has at most one duty of each kind.
 const KEPT_DUTIES: usize = 256;
 
 /// Tracks the attempts to fetch each recent duty's data from the beacon nodes, so that each duty is logged and measured only once.
@@ -16,8 +17,10 @@ pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 struct Fetches {
     /// The latest error from each beacon node. The key `None` is for a request that was not aimed at a specific node.
     errors: BTreeMap<Option<BeaconNodeId>, String>,
-    /// Whether further errors for this duty need no warning. Set once a beacon node that was queried individually has returned the duty's
-    /// data, or once all beacon nodes have failed and their errors have been returned for logging.
+    /// Whether further fetch errors for this duty are kept out of the log. Set in two cases:
+    ///
+    /// - The beacon nodes are queried individually, and one has returned the data, so errors from the others do not matter.
+    /// - All beacon nodes have failed, and that has already been reported.
     is_settled: bool,
     /// The highest value among the blocks fetched for this duty so far, in Gwei.
     best_gwei: Option<u64>,
@@ -31,7 +34,8 @@ impl FetchLog {
         self.0.entry(duty).or_default()
     }
 
-    /// Records that a request to a specific beacon node has returned this duty's data. Errors from other beacon nodes are then not logged.
+    /// Records that one of the individually queried beacon nodes has returned this duty's data. The duty can go ahead, so errors from the
+    /// other beacon nodes are no longer logged for it.
     pub(super) fn note_served(&mut self, duty: Duty) {
         self.fetches_of(duty).is_settled = true;
     }

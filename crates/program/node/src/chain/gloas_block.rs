@@ -20,10 +20,11 @@ const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to keep waiting for the block request with builders, after the fallback request without builders has returned a block.
+/// How long to keep waiting for a slow block request that includes builder bids, after the fallback request without builders has returned a
+/// block.
 ///
-/// The late block is only compared with the fallback's, to find out whether the cluster lost any bids. Identical blocks arrive at nearly
-/// the same time, so a timeout counts as lost bids.
+/// The late block is never proposed. It only shows whether the fallback made a difference: if both blocks are identical, no bids were lost.
+/// An identical block would arrive almost at once, so after this timeout the bids are reported as lost.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
@@ -31,8 +32,10 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// It is not yet known whether the bids were considered. The fallback request without builders has returned a block, while the request
-    /// with builders is still pending.
+    /// It is not known yet whether the bids were considered.
+    ///
+    /// A block is first requested with a list of builders to ask for bids. In case a builder is faulty, a fallback request may follow
+    /// without that list. Here the fallback has returned a block, while the first request is still pending.
     Unknown,
 }
 
@@ -70,8 +73,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the hash of the head's payload. Also sends it to the engine immediately, because the engine may have to validate a leader's
-    /// block before this node's own is built.
+    /// Looks up the hash of the execution payload that the block `head` commits to. Also sends the hash to the duty engine immediately, so
+    /// that the engine can check the consensus leader's block against that payload without waiting for this node's own block.
     async fn look_up_head_payload(&self, client: &Client, slot: Slot, head: Root) -> Option<Hash32> {
         let hash = committed_payload(client, head).await?;
         if let Some(inputs) = &self.early_inputs {
@@ -83,13 +86,15 @@ impl ChainClient {
         Some(hash)
     }
 
-    /// Whether any beacon node has announced this head with its payload. `None` if none has announced the payload's status.
+    /// Whether any beacon node has the execution payload of the block `head`, according to its head events. Since Gloas, the payload
+    /// arrives separately from the block. `None` if no beacon node has reported either way.
     fn is_payload_present(&self, head: Root) -> Option<bool> {
         let announced = self.state.head_payloads.lock();
         announced.values().filter(|(block, _)| *block == head).map(|(_, has_payload)| *has_payload).max()
     }
 
-    /// Requests a block with bids from this node's builders, and notes in the status if their bids were not considered.
+    /// Requests a Gloas block from the beacon node, asking it to consider bids from the configured builders. If the block had to be
+    /// produced without those bids, records that for `phalanx status`.
     pub(super) async fn produce_gloas_block(
         &self,
         client: &Client,
@@ -209,7 +214,8 @@ impl ChainClient {
         Ok((block, Bids::Lost))
     }
 
-    /// Whether the block's bid consists only of a promised payment that the cluster does not trust.
+    /// Whether the block's builder bid is worth nothing to the cluster. That is so if the bid only promises a payment that the protocol
+    /// does not enforce, and the cluster's builder list does not trust that builder to pay.
     fn has_worthless_bid(&self, slot: Slot, block: &ProducedBlock) -> bool {
         let Some(bid) = block.proposal.builder_bid() else { return false };
         bid.promised_gwei > 0 && self.config.builders.list().worth_gwei(bid, &self.config.spec, slot) == 0

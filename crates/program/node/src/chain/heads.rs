@@ -43,8 +43,8 @@ struct Pacer {
     /// The events waiting to be forwarded: at most one per topic, in order of arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// The earliest time at which events may be forwarded again. Each forwarding moves this time forward by `delay`. While idle, it lags
-    /// behind the clock by at most `BURST - 1` delays, which allows a burst of `BURST` events.
+    /// The earliest time at which the rate limit allows the waiting head events to be forwarded. Each forwarding moves it later by the rate
+    /// limit's interval, `delay`. After an idle period it lies in the past, which allows a short burst.
     free_at: Instant,
 }
 
@@ -56,8 +56,8 @@ impl Pacer {
         pacer
     }
 
-    /// Returns the lower bound for `free_at`, the time from which the next event may be forwarded. The bound is `BURST - 1` intervals
-    /// before `now`, which limits the burst after an idle period to `BURST` events.
+    /// Returns how far in the past `free_at` may lie at `now`. This caps the rate limit's credit after an idle period, so that head events
+    /// are forwarded at most `BURST` times in quick succession.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }
@@ -70,7 +70,8 @@ impl Pacer {
         }
     }
 
-    /// Removes and returns the waiting events, if the rate limit allows it now.
+    /// Removes and returns the beacon node events that are queued for forwarding. Returns nothing if it is too soon after the previous
+    /// batches, that is, before `free_at`.
     fn take(&mut self, now: Instant) -> Vec<Announcement> {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();

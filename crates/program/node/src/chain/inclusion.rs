@@ -33,14 +33,15 @@ const GRACE_SLOTS: u64 = 2;
 /// Tracks one duty's attestations or sync committee messages that were published but are not in a block yet.
 pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
-    /// The slot of the next block to check for the messages of `validators`.
+    /// The slot of the next block to search for the attestations or sync committee messages that are still awaited.
     next: Slot,
-    /// Whether the messages that were not included have already been counted in the metrics.
+    /// Whether this duty's attestations or sync committee messages that no block has included were already counted in the metrics.
     is_counted: bool,
 }
 
 impl ChainClient {
-    /// Starts to watch the chain for what was published, except the items at the `refused` positions.
+    /// Starts to watch for the on-chain inclusion of a published block, or batch of attestations or sync committee messages. `refused`
+    /// lists the indices within the batch that the beacon node rejected, which are not watched.
     pub(super) fn await_inclusion(&self, duty: Duty, what: &Publication, refused: &[u64]) {
         let validators: Vec<ValidatorIndex> = match what {
             Publication::Attestations(all) => {
@@ -60,7 +61,8 @@ impl ChainClient {
         awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1), is_counted: false });
     }
 
-    /// Starts to watch a published block. It is watched only once, although both this node and a peer may have published it.
+    /// Starts a task that checks whether a published block is included on chain. Only one task is started per block, even if both this node
+    /// and a peer published it.
     pub(super) fn await_block(&self, duty: Duty, block: Root) {
         if self.watched_blocks().insert(block) {
             tokio::spawn(self.clone().watch_block(duty, block));
@@ -155,8 +157,8 @@ impl ChainClient {
         Ok(Ok(()))
     }
 
-    /// The validators whose attestations or sync committee messages for this duty the block includes. `None` if the beacon node's
-    /// committees do not fit the block.
+    /// Returns the validators whose attestations or sync committee messages for this duty are included in `block`. `None` if one of those
+    /// attestations refers to a committee that the beacon node did not return.
     pub(super) async fn voters(
         &self,
         duty: Duty,
@@ -180,8 +182,10 @@ impl ChainClient {
         Ok(voters.map(|voters| voters.concat()))
     }
 
-    /// Checks in each of the following slots whether a published block is on chain. The block counts as orphaned only if it is missing at
-    /// the final check. Once it has a descendant, only the final check is made, unless there is a reorg.
+    /// Tracks whether a published block is on chain, checking once per slot. The block counts as orphaned only if it is missing at the last
+    /// check, `SLOTS` slots after its own.
+    ///
+    /// Once another block builds on it, the checks before the last one are skipped, unless there is a reorg.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
         let mut after = 0;

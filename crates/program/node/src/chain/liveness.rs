@@ -14,7 +14,7 @@ use eth::{Epoch, ValidatorIndex};
 
 use super::ChainClient;
 
-/// Why a beacon node's response does not show whether any validator was live in an epoch.
+/// Why a liveness query to a beacon node was inconclusive: the request failed, or the response omitted a validator.
 #[derive(Debug, thiserror::Error)]
 enum Unknown {
     #[error(transparent)]
@@ -26,9 +26,11 @@ enum Unknown {
 impl ChainClient {
     /// Queries which validators were live in `epoch`, for the doppelganger check.
     ///
-    /// An epoch without attestations normally passes the check. On a node restored from a backup, it counts as unknown until all peers or
-    /// the operator confirm that the key shares are current. The cluster may have replaced those shares, and the nodes with the new ones
-    /// may just be offline. If old and new shares both sign, the validator can get slashed.
+    /// On a node restored from a backup, "none were live" is reported as unknown, so the node keeps waiting. The cluster may have replaced
+    /// its key shares since the backup, and the nodes with the new shares may just be offline. If old and new shares both sign, the
+    /// validator can get slashed.
+    ///
+    /// This exception ends once all peers or the operator confirm that the restored shares are current.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {

@@ -1,5 +1,5 @@
-//! Collects the responses for an epoch's duties until every kind of duty has one. This way a slow kind does not delay the others, and no
-//! request is repeated while it is in flight.
+//! Tracks the beacon node requests for an epoch's duties until all have succeeded. Each kind of duty, such as attester or proposer, is
+//! tracked separately. So one slow request does not hold up the other kinds, and no request is repeated while it is in flight.
 
 use std::collections::BTreeMap;
 

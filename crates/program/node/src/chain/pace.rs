@@ -19,8 +19,10 @@ use crate::config::OptionalRequests;
 /// The budget per slot for beacon node requests that no duty depends on: twelve large requests, or 48 small ones.
 const EFFORT_A_SLOT: u32 = 48;
 
-/// How far an optional request may run into the next slot before further optional requests are paused. That slot's block seldom arrives
-/// this early, so a beacon node that is still busy is unlikely to delay it.
+/// How far into the next slot an optional beacon node request may run, in nanoseconds. An optional request is one that no duty depends on.
+/// If one runs longer, further optional requests are paused.
+///
+/// Blocks seldom arrive this early in a slot, so the request is unlikely to delay a block import.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
 /// The initial and the maximum number of epochs for which optional beacon node requests pause after a slow response.
@@ -35,13 +37,15 @@ const RECENT_EPOCHS: u64 = 2;
 pub(crate) enum Effort {
     /// A cheap request, for which the beacon node only looks up a header or its checkpoints.
     Lookup,
-    /// A medium request, for which the beacon node loads either a whole block or the committees of its head state.
+    /// A request of medium cost for the beacon node, such as one for a whole block or for the head state's committees. It costs more than
+    /// looking up a header, and less than loading a state.
     Block,
-    /// The beacon node may have to load or compute a state from this epoch.
+    /// An expensive request, for which the beacon node may have to load or compute a beacon state from this epoch. Some beacon nodes serve
+    /// nothing else in the meantime.
     State(Epoch),
 }
 
-/// Why an optional request was not sent.
+/// Why a beacon node request that no duty depends on (an optional request) was not sent.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Withheld {
     #[error("--optional-requests is off")]
@@ -63,11 +67,12 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether it is this operator's turn in `slot` to send requests that make the beacon node load a state. Operators take turns so that
-    /// their beacon nodes are not all busy at once. Always true if epochs are too short for turns, as in a rehearsal.
+    /// Whether this node may use `slot` for requests that no duty depends on and that make the beacon node load a state. The cluster's
+    /// nodes take turns, so that their beacon nodes are not all busy at once. Always true if an epoch has too few slots for turns, as on a
+    /// local test chain.
     ///
-    /// A turn in the last slot of an epoch is lost, because beacon nodes prepare the next epoch then and get no optional requests. The
-    /// order shifts every epoch, so that this does not always affect the same operators.
+    /// No such requests are sent in an epoch's last slot, when beacon nodes prepare the next epoch. The order of turns shifts every epoch,
+    /// so that this slot does not always fall to the same nodes.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -76,7 +81,8 @@ impl Turn {
     }
 }
 
-/// The latest pause of the beacon node requests that no duty depends on: its length, and the epoch in which it ends.
+/// The latest pause in optional beacon node requests, which are those that no duty depends on. A slow response starts a pause, so that such
+/// requests do not delay duties. The pause lasts `epochs` epochs and ends at epoch `until`.
 #[derive(Clone, Copy, Default)]
 struct BackoffWindow {
     epochs: u64,
@@ -96,7 +102,8 @@ impl BackoffWindow {
 /// Paces one task's optional beacon node requests, so that they do not delay duties.
 pub(crate) struct Pace {
     chain: ChainClient,
-    /// The remaining request budget for this slot. An `Effort::Lookup` request costs 1, and any other request costs 4.
+    /// The budget left in this slot for beacon node requests that no duty depends on. A cheap request (`Effort::Lookup`), such as for a
+    /// header, costs 1. Any other request costs 4.
     left: u32,
     /// The deadline for starting an optional request in this slot, in nanoseconds since genesis. Later requests wait for another slot.
     until_ns: i64,
@@ -124,8 +131,10 @@ impl Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a request scheduler for tests, with no request budget or time window. Operators still take turns, slot by slot, to request
-    /// beacon states. So such a request may have to wait, unless the cluster has only one operator.
+    /// Creates a scheduler for tests, which may send any number of requests at any time in a slot.
+    ///
+    /// One limit remains: the cluster's nodes take turns, slot by slot, to send requests that need a beacon state. Such a request may
+    /// therefore have to wait, unless the cluster has only one node.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
@@ -149,8 +158,12 @@ impl Pace {
         }
     }
 
-    /// Checks whether a request for a beacon state from `epoch` may be sent in epoch `now`. Fails if the operator has disabled the requests
-    /// that no duty depends on, if those requests are backing off, or if the state is older than the operator's setting allows.
+    /// Checks whether an optional request, such as for rewards, may be sent in epoch `now` if it needs the beacon state of `epoch`. Fails
+    /// in these cases:
+    ///
+    /// - `--optional-requests` is `off`.
+    /// - Optional requests are paused after a slow response.
+    /// - `--optional-requests` is `recent`, and the state is more than `RECENT_EPOCHS` old.
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
@@ -160,11 +173,11 @@ impl Pace {
         }
     }
 
-    /// Waits for a time at which `request` will not disturb any duty, then sends it. Returns `Withheld` if the settings forbid the request,
-    /// or if optional requests are paused after a slow response.
+    /// Sends a beacon node request that no duty depends on, after waiting for a time at which it will not delay any duty. Returns
+    /// `Withheld` if `--optional-requests` forbids the request, or if such requests are paused after a slow response.
     ///
-    /// An `Effort::Lookup` request, such as for a header or checkpoints, is never withheld. It is cheap, and the caller may need it to make
-    /// use of an expensive response that it already has.
+    /// A cheap request (`Effort::Lookup`), such as for a header, is never withheld. The caller may need it to make use of an expensive
+    /// response that it already has.
     pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
@@ -173,11 +186,11 @@ impl Pace {
         self.request_with_probe(effort, request, async { false }).await
     }
 
-    /// Like the method `request`, but tests the beacon node if the response is slow. If the next slot starts before the response arrives,
-    /// sends the cheap `probe` to the same beacon node.
+    /// Like the method `request`, but tests whether a slow request is blocking the beacon node. If there is no response by the start of the
+    /// next slot, sends the cheap `probe` to the same beacon node.
     ///
-    /// A late response normally pauses optional requests (see `note_response`). They are not paused if the probe succeeds before the same
-    /// deadline, because that shows that the slow request does not block duties.
+    /// A late response normally pauses all requests that no duty depends on. If the probe succeeds in time, there is no pause, because the
+    /// beacon node can evidently still serve duties.
     pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
@@ -231,10 +244,10 @@ impl Pace {
         }
     }
 
-    /// Pauses optional requests, which no duty depends on, if a response that arrived at `now_ns` was too late.
+    /// Pauses the beacon node requests that no duty depends on, if a response that arrived at `now_ns` was too late.
     ///
-    /// The deadline is measured from the end of the slot in which the request was sent. It is normally `TOLERATED_NS` later, but at most a
-    /// third of a slot. With `OptionalRequests::All`, it is one whole slot later.
+    /// A response may arrive up to `TOLERATED_NS` after the end of the slot in which it was requested, or a third of a slot if that is
+    /// shorter. With `--optional-requests all`, it may arrive up to a whole slot after that end.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();
@@ -259,8 +272,11 @@ impl Pace {
 }
 
 impl ChainClient {
-    /// Whether the cluster proposes in the slot after `slot`, but not in `slot` itself. Optional requests are skipped in such a slot. The
-    /// second condition is for test networks, where the cluster may propose every block.
+    /// Whether the cluster proposes in the slot after `slot`, but not in `slot` itself. In such a slot, the node sends only the beacon node
+    /// requests that duties need.
+    ///
+    /// Slots with their own proposal are exempt because a cluster on a test network may propose every block, which would leave no slot for
+    /// other requests.
     pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
         let proposals = self.state.proposals.lock();
         proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)
@@ -285,7 +301,8 @@ async fn first_service<T>(
     }
 }
 
-/// Returns the length of the margin at the end of a slot in which no optional request starts.
+/// Returns how long before the end of a slot the node stops starting beacon node requests that no duty depends on, in nanoseconds. This
+/// gives them time to finish before the next slot.
 fn margin_ns(spec: &Spec) -> i64 {
     spec.slot_duration_ns() / 24
 }

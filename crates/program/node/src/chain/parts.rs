@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-/// The timeout for retrying the requests that failed, when a duty's data needs several requests. The successful responses are held back
-/// during the retry.
+/// The timeout for the single, immediate retry of a failed request, when a duty's data needs several requests. The responses that did
+/// succeed are not returned to the caller until the retry has ended.
 const SECOND_TRY: Duration = Duration::from_millis(500);
 
 /// Fetches a duty's data that needs several requests, such as one aggregate per committee. Requests all parts concurrently, and returns

@@ -1,4 +1,5 @@
-//! State that the validator API needs for its responses, but that is kept outside the duty engine.
+//! Tracks the latest attested slot, the chain head reported by peers, and the slashed validators. The validator API needs these for its
+//! responses. They are kept outside the duty engine, the state machine that runs the duties.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +7,8 @@ use eth::{Slot, ValidatorIndex};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Recent chain and cluster state that the validator API needs: published attestations, the peers' head, and slashed validators.
+/// Recent state that the validator API needs: the latest slot with published attestations, the latest chain head that peers saw before the
+/// local beacon node did, and the slashed validators.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// The latest slot for which attestations have been published.

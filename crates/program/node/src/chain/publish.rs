@@ -21,8 +21,11 @@ const BACKOFF: Backoff = Backoff::between_ms(250, 4_000);
 const REJECTION_BACKOFF: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
-    /// Publishes signatures, retrying until a preferred beacon node has accepted or permanently rejected each one, or until they expire.
-    /// Each accepted part is reported to the engine immediately.
+    /// Publishes signed messages through the beacon nodes. Retries until each message is accepted or permanently rejected, or until the
+    /// deadline `until`. Acceptance by a low-ranked or lagging beacon node does not end the retries, because it might not propagate the
+    /// message.
+    ///
+    /// If only some messages of a batch are accepted, those are reported to the duty engine at once, through `inputs`.
     pub(crate) async fn publish(
         self,
         duty: Duty,
@@ -88,7 +91,10 @@ impl ChainClient {
         accepted
     }
 
-    /// Submits the signatures until they expire, or until one of the top-ranked beacon nodes accepts or rejects them.
+    /// Submits the signed messages, retrying until a beacon node accepts or rejects them, or until the deadline `until`.
+    ///
+    /// A low-ranked or lagging beacon node might accept them without propagating them. If only such beacon nodes accept, the retries
+    /// continue, and the result is `Ok` once they run out.
     async fn submit_with_retries(
         &self,
         duty: Duty,
@@ -149,7 +155,8 @@ impl ChainClient {
         accepted
     }
 
-    /// Logs a failure to publish. Every node publishes, so this is an error only for blocks and payloads, which the peers may not have.
+    /// Logs a failure to publish. For most messages this is at most a warning, because every peer publishes the same message. For a block
+    /// or payload it can be an error, because this node may have the only full copy.
     fn log_unpublished(&self, duty: Duty, what: &Publication, error: &beacon::Error) {
         let is_shared = !matches!(what, Publication::Block(_) | Publication::Payload(_));
         match (is_shared, self.config.client.are_all_unwell()) {
@@ -206,10 +213,10 @@ impl ChainClient {
         }
     }
 
-    /// Returns a client that records each beacon node's publishing result in the node's status.
+    /// Returns a copy of `client` that records, for `phalanx status`, whether each beacon node managed to publish the block or payload.
     ///
-    /// The overall result is not enough to notice a beacon node that cannot publish. The submission still counts as successful if that
-    /// beacon node receives the same message from the network.
+    /// The overall result can hide a beacon node that is unable to publish. If the peers publish the same block and it reaches that beacon
+    /// node by gossip, the submission still succeeds.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {

@@ -11,10 +11,11 @@ const HEADS: u8 = 3;
 pub(super) struct Silence {
     announced: Option<Slot>,
     polled: Option<Slot>,
-    /// The number of consecutive polled heads that contradict `is_silent`, which flips when this count reaches `HEADS`.
+    /// The number of consecutive new heads that contradict `is_silent`, the current verdict on whether the event stream has stopped
+    /// delivering head events. The verdict flips when this count reaches `HEADS`.
     ///
-    /// While the event stream counts as working, these are heads that it failed to announce. While it counts as silent, they are heads that
-    /// it did announce.
+    /// While the stream counts as working, these are heads that polling found but the stream did not announce. While it counts as silent,
+    /// they are heads that it did announce.
     contrary: u8,
     pub(super) is_silent: bool,
 }
@@ -24,10 +25,10 @@ impl Silence {
         self.announced = Some(head);
     }
 
-    /// Records the head from a sync status poll. Returns true if this changes `is_silent`, the verdict that the event stream is not
-    /// delivering head events.
+    /// Records the head from a sync status poll. Returns true if this changes `is_silent`, that is, whether the event stream is considered
+    /// to have stopped delivering head events.
     ///
-    /// A head's event may still be in transit. So the event only counts as missing once a later head has been polled.
+    /// The event for `head` may still be on its way. So this checks whether the stream announced the previously polled head instead.
     pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
         let Some(previous) = self.polled.replace(head) else { return false };
         if head <= previous {

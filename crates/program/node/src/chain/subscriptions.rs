@@ -193,7 +193,8 @@ impl Sent {
 }
 
 impl ChainClient {
-    /// Subscribes the committees of these validators, so that the beacon nodes have attestations to aggregate.
+    /// Subscribes the beacon nodes to the attestation subnets of these aggregators' committees, so that they collect the attestations to
+    /// aggregate.
     pub(crate) fn subscribe_aggregators(&self, aggregators: &[AttesterDuty]) {
         self.update_wanted(|wanted| {
             wanted.subscriptions.extend(aggregators.iter().map(|duty| attester(duty, true)))

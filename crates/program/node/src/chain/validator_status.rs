@@ -32,13 +32,14 @@ const NAMED: usize = 3;
 struct Due {
     deposits: Epoch,
     departures: Epoch,
-    /// How many validators were exiting or awaiting withdrawal at the last count. Their exit and withdrawal data is normally next read in
-    /// the epoch `departures`. If this number rises, it is read immediately.
+    /// How many validators were exiting or awaiting withdrawal at the last check. A validator may be exiting because of a consolidation. So
+    /// if this number rises, the chain's consolidation queue is read immediately, ahead of its schedule.
     leaving: usize,
 }
 
 impl ChainClient {
-    /// Keeps the validators' stages up to date in the status and the log, until the task is aborted.
+    /// Tracks each validator's lifecycle stage, such as activating, active or exited, until the task is aborted. Logs the changes, and
+    /// updates the data that `phalanx status` shows.
     pub(crate) async fn watch_validators(self, lock: Arc<Lock>) {
         let status = &self.config.status;
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
@@ -142,7 +143,8 @@ impl ChainClient {
     }
 }
 
-/// The validator stages and exit signatures that were last logged, so that only changes are logged.
+/// What was last logged about each validator, so that only changes are logged: its lifecycle stage (such as active or exited), and which
+/// operators have signed its pending voluntary exit.
 #[derive(Default)]
 struct Log {
     stages: BTreeMap<GroupKey, Stage>,

@@ -57,11 +57,11 @@ impl ValidatorQuery {
         is_any_leaving
     }
 
-    /// Returns the recently slashed validators. A slashing counts as recent if the validator is still active, or if this process saw the
-    /// validator before the slashing.
+    /// Returns the recently slashed validators. A slashing is recent if the validator has not exited yet, or if this process has earlier
+    /// seen the validator unslashed.
     ///
-    /// A recent slashing stops the cluster's other validators. Older ones are ignored, so that a slashing from long ago does not stop a
-    /// cluster after a software upgrade.
+    /// After a recent slashing, the node stops signing for all of the cluster's validators as a precaution. Older slashings are ignored, so
+    /// that a long-past one does not halt a cluster that restarts for a software upgrade.
     fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {
         let mut once_unslashed = self.once_unslashed.lock();
         let with = |is_slashed| {
@@ -177,8 +177,8 @@ impl ChainClient {
 
     /// Stops the duties of validators that are slashed on chain.
     ///
-    /// Also reports recent slashings to the brake, the safety mechanism that then stops the cluster's other validators too. A slashing is
-    /// recent if the validator has not exited yet, or if this process saw it before it was slashed.
+    /// Also reports recent slashings, so that the node stops signing for the cluster's other validators as a precaution. A slashing is
+    /// recent if the validator has not exited yet, or if this process has earlier seen the validator unslashed.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));

@@ -24,24 +24,28 @@ const MAX_BYTES: usize = 1 << 20;
 /// Peer addresses, keyed by node public key.
 type ByNode = BTreeMap<String, Vec<String>>;
 
-/// The address file. It overrides `--p2p-peers` after operators have been added, removed or replaced.
+/// The file that stores peers' network addresses after operators have been added, removed or replaced. It corrects `--p2p-peers`, whose
+/// entries identify peers by an index that such a change can shift.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct AddressFile {
-    /// The addresses of the operators that have joined the cluster, or whose peer index has changed.
+    /// The network addresses that `--p2p-peers` does not supply, by node public key. They belong to operators that joined, or got a new
+    /// peer index, after this node was set up.
     addresses: ByNode,
     /// The outdated entries of `--p2p-peers`. Each names an operator by position, but that position now belongs to another operator.
     outdated: BTreeSet<String>,
 }
 
-/// Whether a change has replaced or moved operators since this node was set up. Settings that name operators by position may then be
-/// outdated.
+/// Whether the cluster's list of operators has changed since this node was set up. If so, settings that identify an operator by its index
+/// in that list may be outdated.
 pub(crate) fn have_operators_changed(config: &Config) -> bool {
     // The file of peer addresses is created only when the cluster's operators change.
     config.data.path(names::PEER_ADDRESSES).exists()
 }
 
-/// Returns the addresses of these operators. An entry of `--p2p-peers` takes precedence over stored addresses. But such an entry identifies
-/// the operator only by position. If a change has given that position to another operator, the entry is ignored.
+/// Returns the network addresses of these operators' nodes. An entry of `--p2p-peers` takes precedence over the addresses stored on disk.
+///
+/// Such an entry identifies an operator only by its index in the cluster lock. So it is ignored if operators have since joined or left, and
+/// that index now belongs to someone else.
 pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
@@ -143,13 +147,13 @@ impl AddressFile {
         addresses
     }
 
-    /// Returns the new address file for a change of operators from `before` to `after`.
+    /// Returns the new contents of the peer address file when the cluster's operator list changes from `before` to `after`.
     ///
-    /// An entry of `--p2p-peers` (`cli_peers`) names an operator by peer index. The entry is *outdated* if that index goes to another
-    /// operator. The new file lists:
+    /// Each entry of `--p2p-peers` (`cli_peers`) identifies an operator by its index in that list. The entry becomes *outdated* if `after`
+    /// no longer has the same operator at that index. The new file lists:
     ///
     /// - the outdated entries, which the node must ignore;
-    /// - the remaining operators' addresses, unless `--p2p-peers` still supplies them.
+    /// - the network addresses of the operators who stay, except those that a valid `--p2p-peers` entry still supplies.
     fn after_change(
         &self,
         cli_peers: &[PeerAddress],

@@ -1,4 +1,5 @@
-//! Applies the cluster's builder list, which comes from an approved suggestion or from the peers' reports.
+//! Applies the cluster's shared list of block builders. A new list comes from a change that the operators have approved, or from peers that
+//! already use it.
 
 use cluster::builders::{Builder, BuilderList};
 use reconfiguration::builders::{BuilderReport, PeerReports};
@@ -11,8 +12,11 @@ pub(super) fn own_report(context: &Context) -> BuilderReport {
     BuilderReport::new(builders.list(), &builders.own)
 }
 
-/// Adopts a newer builder list if enough peers report it. Then records in the status which peers use different builders, and whether the
-/// node wants builders but has none.
+/// Adopts a newer builder list if at least f + 1 peers, and no fewer than two, report it. Here f is the number of faulty nodes that the
+/// cluster tolerates.
+///
+/// Then records two warnings for `phalanx status`: which peers use different builders, and whether builder blocks are enabled without any
+/// builder list.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     let present_list = builders.list();

@@ -1,4 +1,5 @@
-//! Runs the ceremony for an agreed change, using the node's existing peer connections. Resumes the ceremony after a restart.
+//! Runs the key ceremony (key generation or resharing) for a cluster change that the operators have approved. It uses the node's existing
+//! peer connections, and resumes after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +50,7 @@ enum Finished {
     Left(Option<Epoch>),
 }
 
-/// The result of one run of the ceremony task.
+/// How one attempt at the key ceremony ended, and whether another will follow.
 enum Outcome {
     /// The ceremony gave this node the new cluster lock.
     NewLock,
@@ -59,7 +60,8 @@ enum Outcome {
     NoLock(Ended),
 }
 
-/// This node's state in a key ceremony. `suggestion` is `None` until a ceremony begins.
+/// This node's state in a key ceremony. `suggestion` is the ID of the approved cluster change that the ceremony carries out, or `None`
+/// until a ceremony begins.
 pub(super) struct Ceremony {
     context: Arc<Context>,
     suggestion: Option<Id>,
@@ -130,8 +132,11 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Polls the key ceremony for the suggested cluster change in `entry`, and starts or resumes the ceremony if needed. Returns `Some` if
-    /// the ceremony has ended without a new cluster lock for this node.
+    /// Polls the key ceremony for a cluster change that the operators have agreed on, and starts or resumes the ceremony if needed. `entry`
+    /// is this node's record of the change, or `None` if the node has lost it.
+    ///
+    /// Returns `Some` only if the ceremony has ended without a new cluster lock for this node. Returns `None` while it is in progress, and
+    /// also after it has succeeded.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
         // If this node has missed the end of the ceremony, its operator can copy the new cluster lock from a peer to the path
         // `finished_lock()`. The ceremony's background task then finishes with that lock.
@@ -173,10 +178,11 @@ impl Ceremony {
         None
     }
 
-    /// Polls the ceremony's task. Returns `Some` only if the ceremony has ended without a new lock for this node.
+    /// Polls the key ceremony's task. Returns `Some` only if the ceremony has ended without a new cluster lock for this node: it failed, or
+    /// this operator is leaving the cluster. Returns `None` in all other cases, including when the node has got its new cluster lock.
     ///
-    /// The operator can copy the new lock from a peer by hand, but the task only looks for that copy when it starts. So if the copy appears
-    /// later, this function aborts the task, and the next poll starts a new one.
+    /// `was_lock_copied_by_hand` is true if the operator has copied the new cluster lock file from a peer. The task looks for that file
+    /// only when it starts. So if the file appeared after that, the task is aborted, and the next poll restarts it.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -197,7 +203,7 @@ impl Ceremony {
         }
     }
 
-    /// Whether the ceremony has ended without a new lock. It then has no journal either, so it cannot resume.
+    /// Whether the key ceremony has left neither a new cluster lock nor the saved state (its journal) that it would need to resume.
     fn is_over_without_lock(&self) -> bool {
         !self.has_journal() && !self.has_new_lock()
     }
@@ -372,7 +378,7 @@ fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
     addresses
 }
 
-/// Opens this node's key shares and builds the options of the ceremony for `content`.
+/// Decrypts this node's key shares, and builds the options for the key ceremony that carries out `content`, the approved cluster change.
 fn ceremony_options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
     let lock_rotation = context.lock_rotation();

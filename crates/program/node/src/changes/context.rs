@@ -53,14 +53,15 @@ pub(crate) struct Context {
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
-    /// These queues send new registrations to the fee recipient task. There is one queue for each node, including this node.
+    /// Passes signed validator registrations to the task that keeps the validators' fee recipients up to date. Each node of the cluster,
+    /// including this one, has its own queue, so that no sender can crowd out another.
     pub(crate) fee_updates: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,
 }
 
 impl Context {
-    /// Whether the node runs in the sandbox, which hides the key shares.
+    /// Whether this process runs in the sandbox, where it cannot read the key shares. A separate process then holds them.
     pub(super) fn is_sandboxed(&self) -> bool {
         self.unconfined_reason.is_none()
     }
@@ -73,8 +74,8 @@ impl Context {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0))
     }
 
-    /// Returns the current values of the state that suggestions can change: validator registrations, the builder list and exiting
-    /// validators.
+    /// Returns the current state that a suggested cluster change can alter: the validator registrations, the builder list, and which
+    /// validators are exiting or have exited.
     pub(super) fn in_effect(&self) -> reconfiguration::InEffect {
         let mut registrations = store::fees::in_lock(&self.lock);
         for (key, registration) in &mut registrations {
@@ -99,9 +100,9 @@ impl Context {
         ShareSources { keystores: Some(directory), passphrase, key_cache, ..ShareSources::default() }
     }
 
-    /// Returns the configuration for a network host that communicates with the cluster's peers over the subprotocol `name`.
+    /// Returns the configuration for a network endpoint that talks to the cluster's peers on the side channel (subprotocol) `name`.
     ///
-    /// This host shares the node's existing connections, so it needs no addresses or relays of its own.
+    /// A side channel uses the node's existing peer connections, so the endpoint needs no addresses or relays of its own.
     pub(super) fn subprotocol_host(&self, name: &str) -> net::HostConfig {
         net::HostConfig {
             key: self.key.clone(),
@@ -116,7 +117,7 @@ impl Context {
         }
     }
 
-    /// Returns the subprotocol `name`, carried over the node's existing connections.
+    /// Returns the subprotocol `name`: a side channel on the node's existing peer connections.
     pub(super) fn subprotocol(&self, name: String) -> net::Subprotocol {
         net::Subprotocol { name, carrier: Some(self.host.carrier()) }
     }

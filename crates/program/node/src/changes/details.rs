@@ -11,13 +11,15 @@ use store::exits::ExitStore;
 
 use super::context::Context;
 
-/// How long a suggestion's warnings are cached. Computing some of them reads one file per validator.
+/// How long to cache the warnings that the status shows for a suggested cluster change, such as that a validator is already exiting.
+/// Computing some of them reads one file per validator.
 const WARNINGS_MAX_AGE: Duration = Duration::from_secs(5);
 
-/// Caches the descriptions and warnings that the status shows for open suggestions.
+/// Caches the descriptions and warnings that the node's status report shows for each pending cluster change.
 #[derive(Default)]
 pub(super) struct Details {
-    /// The description of what each suggestion changes. Built only once, because that involves checking every operator's record.
+    /// The text that describes each suggested cluster change, by its ID. It is built only once, because that involves checking every
+    /// operator's ENR.
     descriptions: BTreeMap<Id, Vec<String>>,
     /// The cached warnings about each pending cluster change, with the time at which they were computed. They depend on the current state,
     /// such as a validator that is already exiting, and so they expire.
@@ -60,7 +62,8 @@ impl Details {
     }
 }
 
-/// Returns the warnings about a suggested change that depend on the node's files and the chain state.
+/// Returns the warnings that an operator should see before approving the cluster change `content`, such as that a validator is already
+/// exiting. Covers only warnings that depend on the node's files or the chain state.
 fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content) -> Vec<String> {
     let lock = pool.lock();
     let data = &context.config.data;

@@ -1,4 +1,5 @@
-//! Syncs the suggestion pool with the peers. The node requests the signed messages that it is missing, and serves the peers' requests.
+//! Syncs suggested cluster changes and the operators' signed responses to them, such as approvals, with the peers. The node requests the
+//! messages that it is missing, and serves the peers' requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +22,15 @@ use super::context::Context;
 /// existing connections.
 const SUBPROTOCOL: &str = "changes/1";
 
-/// The interval between queries to a peer when neither side has new messages. Polling continues only in case a message was lost.
+/// How often to ask a peer for missing messages about suggested cluster changes, while neither side has new ones. This polling only guards
+/// against a lost message.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The delay before retrying a peer that did not respond. The peer might be starting up or running an older release.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
-/// The minimum interval between queries to a peer. Without it, a peer could flood this node with responses and signatures.
+/// The minimum interval between two requests to a peer for messages about suggested cluster changes. A peer triggers a request by claiming
+/// to have new messages. Without this limit, it could flood this node with responses and signatures to verify.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
@@ -41,9 +44,11 @@ pub(super) struct Exchange {
     queries: mpsc::Receiver<joining::Query>,
     in_flight: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// The query built by the last call to `query_if_due`. A query lists the node's signed messages, so any new message changes it.
+    /// The last query that this node built to fetch messages about cluster changes from its peers. A query lists the messages that the node
+    /// already has, so that peers send only the rest. Comparing it with the next query shows whether the node has gained a message.
     previous_query: Option<Query>,
-    /// The builders that each peer has reported. A peer includes them in every `Query` that it sends to sync suggested cluster changes.
+    /// The block builder configuration that each peer sent with its latest `Query`. The node uses these reports to adopt a newer builder
+    /// list, and to show which peers use different builders.
     builder_reports: PeerReports,
 }
 
@@ -51,7 +56,7 @@ pub(super) struct Exchange {
 struct Peer {
     last_query_at: Option<Instant>,
     is_in_flight: bool,
-    /// The delay between the last query to this peer and the next.
+    /// How long to wait after `last_query_at` before asking this peer again for messages about suggested cluster changes.
     interval: Duration,
 }
 
@@ -114,8 +119,8 @@ impl Exchange {
         request.respond(response);
     }
 
-    /// Adds a peer's signed messages about cluster changes to `stored`, and persists the new ones. `response` is `None` if the peer did not
-    /// respond.
+    /// Stores a peer's response to our request for missing messages, such as suggested cluster changes and their approvals. Valid new
+    /// messages are added to `stored` and written to disk. `response` is `None` if the peer did not respond.
     fn store_response(
         &mut self,
         from: PeerIndex,

@@ -7,7 +7,7 @@ use setup::joining::{Connection, Inviter};
 
 use super::context::Context;
 
-/// Serves each invitation created by `phalanx suggest`, until the task is aborted.
+/// Accepts connections from the operators who were invited to join the cluster with `phalanx suggest`. Runs until the task is aborted.
 pub(super) async fn serve(context: Arc<Context>) -> Infallible {
     let config = &context.config;
     let inviter = Inviter {

@@ -29,7 +29,10 @@ use crate::directory_watch::DirectoryWatch;
 /// While a cluster change is under way, the data directory is also reread at this interval.
 const TICK: Duration = Duration::from_millis(500);
 
-/// Drives the node lifecycle until the task is aborted. `brake` lists the slashed validators; the engine stops signing if there are any.
+/// Runs the state machine that decides when the node backs up, expires or replaces its key shares, and when it restarts or stops. Executes
+/// the resulting actions until the task is aborted.
+///
+/// `brake` lists the slashed validators. The duty engine stops signing if there are any.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
     mut files: DirectoryWatch,
@@ -106,11 +109,11 @@ pub(super) async fn run(
     }
 }
 
-/// Returns true if any suggested cluster change is still open. The caller must then poll the data directory, because the directory watcher
-/// does not cover a key ceremony's files.
+/// Returns true if any suggested cluster change is still pending. The caller must then poll the data directory, because file notifications
+/// do not cover a key ceremony's files.
 ///
-/// The operator may approve a ceremony at any time. The node has to notice that and restart outside its sandbox, which hides the key shares
-/// from it.
+/// The operator could approve the change at any time, which may start a key ceremony. The node has to notice that and restart outside its
+/// sandbox, because the ceremony needs the key shares and the sandbox hides them.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }

@@ -15,11 +15,12 @@ use store::lock_rotation::{LockRotation, NextLock};
 /// A file's modification time and length, which show whether it has changed.
 type Stamp = (SystemTime, u64);
 
-/// The next lock, as it was read from its file.
+/// The cluster lock that will replace the node's current one after a cluster change, cached after it was read from its file.
 #[derive(Clone)]
 struct LoadedLock {
     lock: Arc<Lock>,
-    /// What the node lifecycle needs to know about the lock.
+    /// The facts about `lock` that decide when the node switches to it, such as whether it is verified and the last epoch of the current
+    /// key shares.
     facts: Next,
     /// The file's modification time and length when the lock was verified. `None` if the lock was never verified.
     verified_stamp: Option<Stamp>,
@@ -46,7 +47,8 @@ impl Locks {
         self.next.lock().clone().map(|loaded| (loaded.lock, loaded.facts))
     }
 
-    /// Returns the summary of the next lock, if there is one, followed by the summary of the current lock.
+    /// Returns the hashes and node keys of up to two cluster locks: first the new lock that the node is due to switch to, if any, and then
+    /// the current one.
     pub(super) fn summaries(&self) -> Vec<LockSummary> {
         let mut summaries = Vec::new();
         if let Some((_, next)) = self.next() {
@@ -86,8 +88,8 @@ impl Locks {
         Ok(true)
     }
 
-    /// Keeps the next lock in memory. If the lock's file was verified, `verified_stamp` holds the modification time and length of that
-    /// file.
+    /// Caches the new cluster lock that the node is due to switch to. If its file was verified, `verified_stamp` holds that file's
+    /// modification time and length. `None` marks the lock as unverified.
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
         // The old key shares sign until `last_epoch`, and the new shares begin after it. `last_epoch` is `None` if the change keeps the
@@ -101,7 +103,7 @@ impl Locks {
     }
 }
 
-/// Returns the modification time and the length of the next lock's file.
+/// Returns the modification time and length of the new cluster lock file that the node is due to switch to. `None` if they cannot be read.
 fn read_stamp(lock_rotation: &LockRotation) -> Option<Stamp> {
     let file = lock_rotation.output().join(store::names::LOCK).metadata().ok()?;
     Some((file.modified().ok()?, file.len()))

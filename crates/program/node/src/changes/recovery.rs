@@ -1,14 +1,15 @@
-//! The recovery protocol (docs/protocol/recovery.md). Current and past nodes of the cluster use it to exchange:
+//! The recovery protocol, which updates a node that missed a cluster change or was restored from an old backup (docs/protocol/recovery.md).
+//! Current and past nodes of the cluster exchange:
 //!
-//! - proofs that a cluster lock was replaced;
-//! - *share bundles*, which are encrypted copies of a node's key shares.
+//! - proofs that a cluster lock was replaced, which consist of the operators' signed reports of the change;
+//! - *share bundles*, which are encrypted copies of a node's key shares that its peers store for it.
 //!
-//! Connected peers use a side channel on their connection, which works even if their key shares differ.
+//! Connected peers use their existing connection, even if their key shares belong to different cluster locks.
 //!
-//! Disconnected peers and removed nodes might reject this node's identity key, so this node connects to them under a second key. Such a
-//! short-lived connection is called a *visit*.
+//! Disconnected peers and removed nodes might reject this node's identity key. To reach them, it opens a short-lived connection (a *visit*)
+//! with a key derived from its identity key.
 //!
-//! Each exchange updates both sides, because sometimes only one side can dial the other.
+//! Proofs travel in both directions in each exchange, because sometimes only one of the two nodes can dial the other.
 
 mod catch_up;
 mod messages;
@@ -37,8 +38,10 @@ use self::share_bundles::ShareBundles;
 use super::context::Context;
 use super::locks::Locks;
 
-/// The initial backoff between queries or connection attempts to a peer. It doubles after each attempt. The query backoff is reset when the
-/// peer reconnects, or when this node has a new share bundle or a new proof that a lock was replaced.
+/// The initial backoff between queries or connection attempts to a peer. It doubles after each attempt.
+///
+/// The query backoff is reset when the peer reconnects, or when this node has something new to send: an encrypted copy of its key shares,
+/// or proof that the cluster has moved to a newer cluster lock.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The maximum backoff between queries to a connected peer. A restored node also waits at most this long before redialling disconnected
@@ -47,18 +50,23 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
 
-/// The shared state of the recovery protocol, in which nodes exchange share bundles and proofs that a cluster lock was replaced.
+/// The shared state of the protocol that updates outdated nodes. Peers prove to such a node that its cluster lock was replaced, and send it
+/// the encrypted copy of its newer key shares that they store for it.
 pub(super) struct RecoveryProtocol {
     pub(super) context: Arc<Context>,
     pub(super) locks: Arc<Locks>,
     pub(super) share_bundles: ShareBundles,
     pub(super) catch_up: CatchUp,
-    /// The nodes that have sent a forged proof that a cluster lock was replaced. Each is logged only once.
+    /// The nodes that have claimed that a cluster lock was replaced by a newer one, but sent invalid operator reports as proof. The warning
+    /// is logged only once per node.
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs the recovery protocol until the task is aborted. Serves requests, and queries the connected peers for proofs that a lock was
-/// replaced. Also keeps trying to reach disconnected peers and removed operators over separate short-lived connections.
+/// Runs the recovery protocol until the task is aborted. Through it, a node that missed a cluster change learns that its cluster lock is
+/// outdated.
+///
+/// Serves requests and queries the connected peers. Also keeps trying to reach disconnected peers and removed operators over separate
+/// short-lived connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
     // The carrier lets this protocol reuse the node's connections. A node that has missed a cluster change has other key shares than its
@@ -84,10 +92,10 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
 }
 
 impl RecoveryProtocol {
-    /// Loads the stored share bundles, which are encrypted copies of nodes' key shares. This can be slow.
+    /// Creates the protocol's state, and loads the encrypted copies of nodes' key shares that this node keeps on disk. This can be slow.
     ///
-    /// The operator may also have supplied a bundle with `restore --parcel`. If it belongs to a later cluster lock, its key shares are
-    /// decrypted and stored for the node to switch to.
+    /// The operator may have supplied such a copy by hand, with `phalanx restore --parcel`. If it belongs to a newer cluster lock than the
+    /// node's own, its key shares are decrypted and stored for the node to switch to.
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
@@ -105,10 +113,11 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Allows the nodes of current and past operators to connect as *visitors*. A visitor uses a separate key derived from its node key, so
-    /// a removed operator can still connect even though its node key is rejected.
+    /// Lets the nodes of current and past operators connect as *visitors*, which may use only the recovery protocol. This is how a removed
+    /// operator's node can learn of its removal. The cluster rejects that node's identity key, so visitors connect with a key derived from
+    /// their identity key.
     ///
-    /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
+    /// Returns the peer list (cluster nodes, then visitors) and each peer's real identity key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -129,7 +138,8 @@ impl RecoveryProtocol {
         (peers, node_keys)
     }
 
-    /// Serves recovery requests from other nodes. `nodes` maps each peer index to its node key.
+    /// Responds to other nodes' requests, for example for a newer cluster lock or an encrypted copy of their key shares. `nodes` maps each
+    /// peer index to that node's identity key.
     async fn serve(&self, mut queries: mpsc::Receiver<Query>, nodes: BTreeMap<PeerIndex, NodePublicKey>) {
         while let Some(query) = queries.recv().await {
             let Some(sender) = nodes.get(&query.from) else { continue };
@@ -139,8 +149,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Handles another node's request to exchange encrypted copies of key shares, or proofs that a cluster lock was replaced. Returns the
-    /// response, or `None` if the request is malformed or rejected.
+    /// Handles one JSON-encoded `Request` from the node whose identity key is `from`. Returns the encoded response, or `None` if the
+    /// request is malformed or rejected.
     fn handle(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(request).ok()? {
             // The peer wants to know whether `locks` were replaced. Respond with this node's replacement proofs, and in turn list the locks
@@ -168,7 +178,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Keeps two things in sync with one peer: proofs that a cluster lock was replaced, and encrypted copies of key shares.
+    /// Keeps two things in sync with one peer: the operators' signed reports which prove that a cluster change has replaced a cluster lock,
+    /// and encrypted copies of key shares.
     ///
     /// An exchange starts on each new connection, and whenever this node has a new proof or a new copy of its own shares. Otherwise it
     /// repeats at growing intervals.
@@ -193,8 +204,11 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs that cluster locks were replaced. Then this
-    /// node fetches or sends share bundles, depending on which ones the peer stores.
+    /// Runs one round of the recovery protocol with a peer:
+    ///
+    /// 1. Each node sends the other any missing proofs that a cluster lock is outdated.
+    /// 2. If this node was restored from an old backup, it downloads the encrypted copy of its newer key shares that the peer stores.
+    /// 3. This node uploads any encrypted copy of its own key shares that the peer should store and does not have yet.
     async fn exchange_state(&self, recipient: Recipient<'_>) {
         let node = self.context.peers[usize::from(recipient.peer.0)].public_key;
         let Some(response) = self.exchange_proofs(recipient, &node).await else { return };
@@ -203,8 +217,10 @@ impl RecoveryProtocol {
         self.share_bundles.send_bundles(recipient, &response).await;
     }
 
-    /// Exchanges proofs that cluster locks were replaced: requests the proofs that we are missing, then sends those that the peer is
-    /// missing. Returns the peer's response to the first request.
+    /// Exchanges with a peer the operators' signed reports which prove that a cluster change has replaced a cluster lock. First requests
+    /// the reports that this node is missing, then sends those that the peer is missing.
+    ///
+    /// Returns the peer's response to the first request, or `None` if there was no valid response.
     async fn exchange_proofs(&self, peer: Recipient<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
         let locks_without_proof = self.context.proofs.watch().borrow().locks_to_query();
         let request_for_proofs = Request::State(locks_without_proof);
@@ -221,8 +237,8 @@ impl RecoveryProtocol {
         Some(response)
     }
 
-    /// Stores the operators' signed reports that locks were replaced. Logs a warning the first time that the peer `from` sends a forged
-    /// report.
+    /// Verifies and stores `evidence`, the signed reports in which operators state that a cluster change has replaced a cluster lock. Logs
+    /// a warning the first time that the peer `from` sends a forged report.
     fn store_evidence(&self, from: &NodePublicKey, evidence: &Evidence) {
         if evidence.reports.is_empty() {
             return;

@@ -1,4 +1,5 @@
-//! Stores the proofs that this node's cluster locks were replaced. The rules are in `reconfiguration::ReplacementProofs`.
+//! Stores proof that a cluster change has replaced this node's current cluster lock, or an earlier one, with a newer lock. The proof
+//! consists of operators' signed reports that the change has finished. `reconfiguration::ReplacementProofs` verifies them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +12,8 @@ use tokio::sync::watch;
 /// This module's log target, fixed because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::ends";
 
-/// Holds the operators' signed reports which prove that the cluster has replaced this node's current lock, or an earlier one, with a newer
-/// lock. All clones share the same state.
+/// The proof that this node's current cluster lock, or an earlier one, is outdated. It consists of statements, signed by the operators,
+/// that a cluster change has produced a newer lock. All clones share the same state.
 #[derive(Clone)]
 pub(crate) struct KnownProofs {
     data: DataDirectory,
@@ -21,7 +22,8 @@ pub(crate) struct KnownProofs {
 }
 
 impl KnownProofs {
-    /// Reads the stored proofs that locks were replaced, and the list of abandoned changes.
+    /// Loads from disk the operators' signed reports that a newer cluster lock has replaced one of this node's locks. Also loads the IDs of
+    /// the suggested cluster changes that the operators have abandoned.
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownProofs, store::Error> {
         let proofs = store::replacement_proofs::read(&data, &membership.lock, &membership.key)?;
         let known = KnownProofs { data, proofs: watch::Sender::new(proofs), needs_write: Arc::default() };
@@ -39,7 +41,8 @@ impl KnownProofs {
         self.proofs.subscribe()
     }
 
-    /// Verifies another node's proofs that locks were replaced, and adds them to this node's proofs. New proofs are written to disk.
+    /// Verifies `evidence` and stores whatever is new, also on disk. The evidence consists of operators' signed reports that a newer
+    /// cluster lock has replaced one of this node's locks.
     pub(super) fn add_evidence(&self, evidence: &Evidence) -> Result<(), Rejection> {
         let mut outcome = Ok(());
         // The closure returns whether the proofs have changed, and so need to be written.
@@ -53,9 +56,11 @@ impl KnownProofs {
         outcome
     }
 
-    /// Saves the operators' signed reports that a cluster change has finished, and the changes that removed operators. Both come from
-    /// `pool`, which is deleted when the node restarts with the next lock. They are still needed after that, as proof that the old lock was
-    /// replaced.
+    /// Copies two things from `pool`, the node's set of suggested cluster changes: the operators' signed reports that a change has
+    /// finished, and the changes that removed operators.
+    ///
+    /// The pool is deleted when the node restarts with the new cluster lock. The copies are still needed after that, to prove to other
+    /// nodes that the old lock is outdated.
     pub(super) fn add_reports_from(&self, pool: &SuggestionPool) {
         // Pass every suggestion that makes new shares; `add_evidence` picks out those that remove operators.
         let possible_removals = pool.suggestions_with_new_shares().cloned().collect();
@@ -71,7 +76,8 @@ impl KnownProofs {
         }
     }
 
-    /// Calls `modify` on the known `ReplacementProofs`, and writes them to disk if `modify` returns true.
+    /// Calls `modify` on this node's proofs that its cluster locks were replaced by newer ones. The proofs consist of the operators' signed
+    /// reports. Writes them to disk if `modify` returns true.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
     fn update(&self, modify: impl FnOnce(&mut ReplacementProofs) -> bool) {
@@ -86,8 +92,8 @@ impl KnownProofs {
         });
     }
 
-    /// Writes to disk the proofs that cluster locks were replaced. If that fails, sets `needs_write` so that the write is retried. Logs the
-    /// failure only on the first attempt.
+    /// Writes to disk the operators' signed reports that a newer cluster lock has replaced one of this node's locks. If that fails, sets
+    /// `needs_write` so that the write is retried. Logs the failure only on the first attempt.
     fn write_to_disk(&self, proofs: &ReplacementProofs, is_first_attempt: bool) {
         let result = store::replacement_proofs::write(&self.data, proofs);
         self.needs_write.store(result.is_err(), Ordering::SeqCst);

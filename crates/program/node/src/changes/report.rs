@@ -17,7 +17,7 @@ const CLOSED: usize = 5;
 
 pub(super) struct Report {
     context: Arc<Context>,
-    /// The last logged state of each suggestion, or `None` before the first call of `show`.
+    /// The last logged state of each suggested cluster change, or `None` before the first call of `show`.
     logged: Option<BTreeMap<Id, String>>,
     problem: Option<String>,
     details: Details,
@@ -28,7 +28,8 @@ impl Report {
         Report { context, logged: None, problem: None, details: Details::default() }
     }
 
-    /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
+    /// Logs an error that keeps the node from processing the cluster changes that operators have suggested, such as an exit or a new fee
+    /// recipient. Logs nothing if the previous error was the same.
     pub(super) fn log_failure(&mut self, error: &str) {
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), true);
         let previous = self.problem.replace(error.to_owned());
@@ -37,8 +38,8 @@ impl Report {
         }
     }
 
-    /// Copies the pool's suggestions into the node's status, and logs each one whose state has changed. `progress` is the node's current
-    /// step in changing its cluster lock.
+    /// Copies the suggested cluster changes in `pool` into the node's status, and logs each one whose state has changed. `progress` is the
+    /// node's current step in changing its cluster lock.
     pub(super) fn show(&mut self, pool: &SuggestionPool, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
@@ -108,7 +109,8 @@ impl Report {
     }
 }
 
-/// Drops the oldest closed suggestions, so that at most `CLOSED` of them remain. `views` is sorted from old to new.
+/// Limits the ended cluster changes in `views` to the latest `CLOSED`, and keeps all that are still open. `views` is the status display's
+/// list of suggested changes, sorted from old to new.
 fn drop_oldest_closed(views: &mut Vec<Change>) {
     let mut surplus = views.iter().filter(|view| view.is_closed).count().saturating_sub(CLOSED);
     views.retain(|view| {

@@ -1,5 +1,5 @@
-//! Combines the partial signatures that operators have released. Then puts the signed registrations into effect, or publishes the signed
-//! exits.
+//! Carries out approved cluster changes that consist of validator registrations or voluntary exits. Combines the partial signatures that
+//! the operators have sent, then starts using the registrations or publishes the exits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,13 +22,16 @@ const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// The latest attempt to combine partial signatures, for each cluster change that has not been executed yet.
+    /// The latest attempt to combine the operators' partial signatures over a cluster change's registrations or exits, by change ID. An
+    /// entry is removed once its change has been carried out.
     attempts: BTreeMap<Id, Attempt>,
 }
 
-/// An attempt to combine the operators' partial signatures for a suggested cluster change. It runs as a background job.
+/// One run of the background job that combines the operators' partial signatures into the builder registrations or voluntary exits that
+/// they have approved.
 struct Attempt {
-    /// How many operators had sent their partial signatures when the job that combines them started.
+    /// How many operators had partially signed the cluster change's registrations or exits when this attempt started. A failed attempt is
+    /// repeated only after that number changes.
     signers: usize,
     is_running: bool,
 }
@@ -38,8 +41,8 @@ impl Combining {
         Combining { context, jobs: JoinSet::new(), attempts: BTreeMap::new() }
     }
 
-    /// Starts a job that combines the signatures for this suggestion. Does nothing if its last job is still running, or if the number of
-    /// signatures has not changed since that job started.
+    /// Starts a background job that combines the partial signatures for the suggested cluster change `entry`. Does nothing if the previous
+    /// job for that change is still running, or if the number of signers has not changed since it started.
     pub(super) fn start(&mut self, entry: &Entry) {
         let signers = entry.signatures().count();
         if self.attempts.get(&entry.id).is_some_and(|latest| latest.is_running || latest.signers == signers) {
@@ -57,7 +60,8 @@ impl Combining {
         });
     }
 
-    /// Collects the jobs that have finished since the last call. Returns the IDs of the suggestions that were executed.
+    /// Collects the background jobs for combining signatures that have finished since the last call. Returns the IDs of the cluster changes
+    /// that they carried out, by applying new registrations or publishing exits.
     pub(super) fn take_finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
@@ -72,8 +76,8 @@ impl Combining {
     }
 }
 
-/// Combines a suggestion's partial signatures, then applies its registrations or publishes its exits. Returns false if too few of the
-/// signatures are valid.
+/// Combines the partial signatures for a suggested cluster change, then applies its validator registrations or publishes its exits. Returns
+/// false if too few of the signatures are valid.
 async fn carry_out(context: &Arc<Context>, entry: &Entry) -> bool {
     // A suggestion has either registrations or exits, never both. So `roots` is filled from only one of these two lists, and `signatures`
     // has the same order as that list.

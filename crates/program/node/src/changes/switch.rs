@@ -20,10 +20,10 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
     spec.genesis.genesis_time.saturating_add(slot.0.saturating_mul(spec.slot_duration_ms) / 1_000)
 }
 
-/// Replaces the current cluster lock with the next one. The node must be stopped.
+/// Replaces the current cluster lock with the pending one that a cluster change has produced. The node must be stopped.
 ///
-/// If the next lock is invalid, the node keeps the current lock and the call succeeds, unless the switch has already started. In that case
-/// the call fails.
+/// If the pending lock is invalid, the node keeps the current lock and the call succeeds. But if an earlier, interrupted call has already
+/// begun to replace files, an invalid lock is an error.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
@@ -36,8 +36,10 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Runs at startup. Fails if the operator has left the cluster. Switches to the next cluster lock if that became due while the node was
-/// stopped.
+/// Runs at startup. Fails if the operator has left the cluster.
+///
+/// If a cluster change has produced a new cluster lock, switches to it provided that the old key shares have expired. A lock that only adds
+/// validators needs just its key ceremony to be over. An interrupted switch is always completed.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
@@ -93,7 +95,8 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Returns `Some` on the first start with this lock's key shares. A start counts as the first if the shares are still marked as unused.
+    /// Returns `Some` if the node has never used the key shares of the cluster lock `lock_hash`. A marker file in the data directory
+    /// records this until `take` deletes it.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
@@ -145,12 +148,13 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the file that marks the key shares as unused, so that every later start knows that they may have signed. Call this
-    /// after [`FirstStart::wait`].
+    /// Durably deletes the marker file which says that the key shares have never signed. Call this after [`FirstStart::wait`].
     ///
-    /// Returns the time from which the slashing protection database can be trusted without the rollback check, in which peers confirm that
-    /// it is up to date. Unused shares need no such check. Returns `None`, so that the check runs, if the shares' first slot has already
-    /// ended or the clock was set back.
+    /// A starting node normally asks its peers whether its slashing protection database is missing signatures. Unused key shares can skip
+    /// that check, and this returns the time from which they may sign without it.
+    ///
+    /// Returns `None`, so that the check runs, if the first slot in which the shares may sign has already ended, or if the clock was set
+    /// back.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

@@ -15,7 +15,7 @@ use super::execution;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// The maximum number of attempts to check a block, at most one per slot.
+/// The maximum number of attempts to check whether a block paid the right fee recipient. There is at most one attempt per slot.
 const TRIES: usize = 8;
 
 /// The maximum number of blocks whose fees are checked per slot. The checks must keep up even on a test network, where the cluster may
@@ -32,8 +32,8 @@ pub(crate) struct FeeCheck {
 }
 
 impl ChainClient {
-    /// Records the fee recipients that were sent to the engine, for the later check that each block paid the right address. Previous
-    /// recipients are kept too, because that check may run after the engine has stopped accepting them.
+    /// Records changed fee recipients for the later check that each block paid the right address. Also remembers each validator's previous
+    /// recipients, because a block may be checked after the address that it paid is no longer valid for new blocks.
     pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
         let mut known = self.state.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {
@@ -93,7 +93,8 @@ impl FeeCheck {
         }
     }
 
-    /// Builds the fee record for a slot's proposal from local information only, without querying the chain.
+    /// Returns the initial `Fee` for the cluster's block in `slot`, with an unknown outcome. It has only what this node observed during the
+    /// proposal: the consensus leader, and the value of the candidate block that this node fetched.
     fn unchecked(&self, slot: Slot) -> Fee {
         let spec = &self.chain.config.spec;
         let status = &self.chain.config.status;
@@ -226,7 +227,8 @@ impl FeeCheck {
     }
 }
 
-/// Returns true if the check was inconclusive because of a server failure, so that retrying a slot later may find the missing evidence.
+/// Returns true if the block's payment to the fee recipient is unknown only because a beacon node or the execution client did not return
+/// the data. A retry in the next slot may then succeed.
 fn is_worth_another_try(fee: &Fee) -> bool {
     matches!(fee.reason, Some(UnknownReason::ExecutionNodeFailed | UnknownReason::PayloadNotShown))
 }

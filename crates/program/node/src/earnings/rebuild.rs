@@ -1,8 +1,8 @@
-//! Rebuilds an earnings history that a sandboxed node wrote, so that an unsandboxed node never opens it with SQLite
-//! (docs/protocol/keeper.md).
+//! Rebuilds the earnings database when a node that used to run in the sandbox starts without it (docs/protocol/keeper.md).
 //!
-//! SQLite is a large parser written in C, and would run in the same process as the key shares. So a sandboxed instance of this program
-//! reads the file, and the node builds a new one from the plain rows.
+//! The sandboxed process that wrote the file may have been compromised. SQLite is a large parser written in C, and would now run in the
+//! same process as the key shares. So the node never opens the old file. A sandboxed child process prints its rows, and the node builds a
+//! new database from them.
 
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -18,14 +18,14 @@ use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 /// path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// Returns the path of the earnings database if it must be rebuilt before use. `open` is the reason why the node runs unsandboxed, if it
-/// does.
+/// Returns the path of the earnings database if it cannot be trusted, and must be rebuilt before use. `open` says why the node is running
+/// without its sandbox, and is `None` if it is sandboxed.
 ///
-/// A rebuild is needed if the node has run sandboxed before and now runs unsandboxed, for example for a key ceremony. A compromised node
-/// could have crafted the file, and SQLite would now parse it in the process that holds the key shares.
+/// The file is untrusted if a node that has run sandboxed now runs without the sandbox, for example for a key ceremony. A compromised
+/// sandboxed process could have crafted the file to attack SQLite, which now runs in the process that holds the key shares.
 ///
-/// The exception is when the operator has disabled the sandbox. The rebuild itself needs a sandbox, which the system may not support, so
-/// the file is then used as it is.
+/// Returns `None` if the reason is that the operator turned the sandbox off. Rebuilding needs a sandbox too, which that system may not
+/// support.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -35,8 +35,8 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
 
 /// Rebuilds the earnings database at `untrusted`, if any, and returns once it is safe to open. Never returns if the rebuild fails.
 ///
-/// The file is untrusted because a sandboxed node wrote it, and that node may have been compromised. A sandboxed process reads its rows,
-/// and a new database is built from them.
+/// The file is untrusted because an earlier, sandboxed run of the node wrote it and may have been compromised. So this process does not
+/// parse it. It starts a sandboxed child process that prints the rows, and builds a new database from those.
 pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     let Some(path) = untrusted else { return };
     let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;

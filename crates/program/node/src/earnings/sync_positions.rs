@@ -31,11 +31,11 @@ impl NetParticipation {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// Returns this block's reward per sync committee position, in Gwei. Returns `None` unless that amount reproduces all the `reported`
-    /// rewards.
+    /// Derives one block's reward per sync committee position, in Gwei, from the members' rewards that the beacon node `reported`. A
+    /// position earns this amount if it signed, and loses it if not. Returns `None` unless the amount reproduces every reported reward
+    /// exactly.
     ///
-    /// The amount is derived from one member's reward. The `proposer` is never used for this, because its reported reward may also include
-    /// the reward for including the others' signatures.
+    /// The amount is never derived from `proposer`, whose reported reward may also include its reward for including the others' signatures.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

@@ -45,7 +45,8 @@ impl EndpointClaim {
         let _ = self.send().await;
     }
 
-    /// Sends the fee recipients and the next proposals' preferences once.
+    /// Makes one attempt to send the validators' fee recipients, and the proposer preferences for the next slots, to the beacon node at
+    /// `self.position`.
     async fn send(&self) -> Result<(), Problem> {
         let chain = &self.chain;
         let position = self.position;

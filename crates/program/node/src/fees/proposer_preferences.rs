@@ -14,8 +14,11 @@ use store::fees::GasLimits;
 
 use crate::chain::ChainClient;
 
-/// How many slots a node waits for its peers to sign proposer preferences with the gas limit from the network's schedule. After that, it
-/// falls back to the gas limit in the validator's registration.
+/// How many slots to wait for the peers to sign the same proposer preferences as this node. They may sign another gas limit, because their
+/// beacon nodes may report different gas limit schedules.
+///
+/// If a peer has done so and this time has passed, the node falls back to the gas limit in the validator's registration, which all nodes
+/// know.
 const TIMEOUT_SLOTS: u64 = 2;
 
 /// How many epochs ahead of the current one peers may have signed proposer preferences.
@@ -59,11 +62,12 @@ impl ChainClient {
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
     ///
-    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. If a peer has signed the same
-    /// preferences with another gas limit, the node falls back to the limit in the validator's registration, which all nodes know.
+    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. But the nodes must sign the same
+    /// value. So if a peer has signed another limit, and the cluster has not published preferences yet, this node falls back to the limit
+    /// in the validator's registration, which all nodes know.
     ///
-    /// `since` is the slot in which this node started signing the epoch's preferences. The fallback applies from `TIMEOUT_SLOTS` after
-    /// `since`, or sooner if the proposal is in the next slot.
+    /// The fallback applies only after a short wait from slot `since`, when the node started signing these preferences, or if the proposal
+    /// is in the next slot.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -95,8 +99,10 @@ impl ChainClient {
         self.config.preferences.preferred().published_for(preferences).is_some()
     }
 
-    /// Adds `slot` to `without_preferences` if no proposer preferences were published for it. Call this when requesting the slot's block. A
-    /// separate record is needed because preferences are pruned before the engine reports why a block was missed.
+    /// Remembers `slot` if the cluster has published no proposer preferences for it. Call this when requesting the slot's block.
+    ///
+    /// The record helps to explain a missed block. The preferences themselves cannot show this, because they are pruned before the miss is
+    /// reported.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
             let mut slots = self.state.without_preferences.lock();
@@ -125,8 +131,8 @@ impl ChainClient {
 
     /// Rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal.
     ///
-    /// Before anything is published, an unexpected gas limit only causes a warning. If all validator clients use that limit, their
-    /// signatures still combine, and preferences with an unexpected limit are better than none.
+    /// Until then, a gas limit that differs from the one this node would choose only causes a warning. If all validator clients use that
+    /// other limit, their signatures still combine, and such preferences are better than none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);
@@ -178,8 +184,8 @@ impl ChainClient {
         }
     }
 
-    /// Adopts a reported gas limit schedule. An empty one is ignored, so that a beacon node without a schedule does not erase that
-    /// of another.
+    /// Adopts the network's gas limit schedule (the target gas limit by epoch) as a beacon node has `reported` it. An empty schedule is
+    /// ignored, so that a beacon node without one does not erase what another has reported.
     pub(crate) fn follow_schedule(&self, reported: GasLimitSchedule) {
         let mut known = self.config.preferences.schedule();
         if !reported.0.is_empty() && reported != *known {

@@ -40,21 +40,23 @@ pub(crate) struct FeeState {
     /// True if the node is ignoring a fee recipient change, because `overrides_file` is unreadable or contains a registration that is
     /// invalid or dated too far in the future.
     pub(super) ignores_a_change: bool,
-    /// The verified registrations that could not be written to `overrides_file` yet, keyed by validator and timestamp.
+    /// Verified builder registrations from peers that this node has not yet managed to save to disk. Keyed by validator and by the
+    /// registration's `timestamp`, in Unix seconds.
     unstored: BTreeMap<(GroupKey, u64), SignedValidatorRegistration>,
     previous_recipients_file: PathBuf,
     is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
-    /// The fee recipients that this node accepts in blocks only because the cluster has published proposer preferences that name them. Each
-    /// comes with the epoch of its proposal.
+    /// Exceptions to this node's fee recipient settings, as (validator, fee recipient, epoch of the proposal). The cluster has already
+    /// published each address in a proposer preferences message (Gloas), so the node accepts blocks that pay it.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
 impl FeeState {
-    /// Loads the validators' fee recipients and gas limits from disk.
+    /// Loads the validators' fee recipients and gas limits from disk, including the file of builder registrations that override those in
+    /// the cluster lock.
     ///
-    /// If the overrides file has changed a fee recipient since the node last ran, the change is dated to when the file was written. The
-    /// previous recipient's grace period counts from then, not from this start.
+    /// After a fee recipient changes, the previous one stays valid for a few epochs. For a change made while the node was stopped, those
+    /// epochs count from when that file was written, not from this start.
     pub(crate) fn load(
         config: &Config,
         membership: &Membership,
@@ -91,7 +93,8 @@ impl FeeState {
         state
     }
 
-    /// Returns the engine's configuration for each validator whose fee settings have changed.
+    /// Returns the fee recipients that the duty engine should accept for each validator. Omits validators that still use only their
+    /// original settings from the cluster lock.
     pub(crate) fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         let mut validators = self.validators.clone();
         for (key, address, epoch) in &self.honoured {
@@ -100,10 +103,10 @@ impl FeeState {
         validators
     }
 
-    /// Makes this node accept the fee recipients that published proposer preferences name, even if its own settings would reject them. The
-    /// peers that signed the preferences may have learned of a fee recipient change at a different time than this node.
+    /// Makes this node accept every fee recipient that the cluster has published in proposer preferences, even if its own settings would
+    /// reject it. The peers that signed the preferences may have learned of a fee recipient change at a different time than this node.
     ///
-    /// Returns true if the accepted recipients changed, so that the engine must be updated.
+    /// Returns true if the accepted recipients changed, in which case the caller must update the duty engine.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
             let address = published.message.fee_recipient;
@@ -120,18 +123,21 @@ impl FeeState {
         has_changed
     }
 
-    /// Returns the registrations that override those in the cluster lock.
+    /// Returns the latest builder registration of each validator whose fee recipient or gas limit was changed after the cluster lock was
+    /// created.
     pub(super) fn registrations(&self) -> Vec<SignedValidatorRegistration> {
         self.registrations.changed().into_values().collect()
     }
 
-    /// Returns true if a write has failed, so that a restart would lose some changes.
+    /// Returns true if some fee recipient or gas limit changes exist only in memory, because saving them failed. A restart would lose them.
     pub(super) fn is_ahead_of_files(&self) -> bool {
         !self.unstored.is_empty() || self.is_recipients_file_outdated
     }
 
-    /// Retries any failed writes, then rereads the file of builder registrations that override those in the cluster lock. Applies and
-    /// returns the registrations that are new, or whose future timestamp has just been reached.
+    /// Rereads the file of builder registrations that override those in the cluster lock, and applies and returns the new ones. A
+    /// future-dated registration counts as new once its timestamp is reached.
+    ///
+    /// Before that, tries again to save any fee changes that could not be written to disk.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
         self.store_registrations();
         if self.is_recipients_file_outdated {
@@ -183,8 +189,11 @@ impl FeeState {
         self.registrations.set_has_unstored_changes(!self.unstored.is_empty());
     }
 
-    /// Returns the new, valid registrations in the overrides file, if it has changed or an entry has become due. An unusable file yields
-    /// none.
+    /// Returns the new, valid builder registrations in `overrides_file`, which supersede those in the cluster lock. A future-dated
+    /// registration is held back until its timestamp.
+    ///
+    /// The file is read only if it has changed, or if such a timestamp has been reached. Returns an empty map otherwise, or if the file is
+    /// unusable.
     fn read_new_registrations(&mut self, now_s: u64) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         let found =
             fs::metadata(&self.overrides_file).and_then(|file| Ok((file.modified()?, file.len()))).ok();

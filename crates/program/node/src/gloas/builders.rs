@@ -14,11 +14,12 @@ use url::{Host, Url};
 
 use crate::chain::ChainClient;
 
-/// If this many consecutive blocks pass without a win for any builder on the builder list, every builder on the list is reported as never
-/// winning.
+/// How many blocks the cluster must have proposed before all builders on its builder list can be reported as never winning. That report is
+/// made if none of the cluster's recent blocks used a bid from any of them.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
-/// A builder is reported as never winning if other builders win and it does not, for this many blocks times the length of the builder list.
+/// Sets how many of the cluster's latest blocks are examined before reporting that one builder never wins: this number times the length of
+/// the builder list. A builder is reported if none of those blocks used its bid. Applies only if another builder on the list has won.
 ///
 /// False alarms are rare: under 2% for a builder that should win a quarter as often as the average.
 const BLOCKS_PER_BUILDER: usize = 16;
@@ -133,8 +134,10 @@ pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// The evidence for which builders win bids. The cluster's recent blocks show the winners whose keys are listed. For a builder without
-/// listed keys, the only evidence is a beacon node reporting that it chose that builder's bid.
+/// The evidence for which of the cluster's builders have won bids recently.
+///
+/// If a builder's public key is configured, the cluster's recent blocks show whether it won. Without the key, the only evidence is a beacon
+/// node's report that it chose a bid from that builder's URL.
 struct Wins<'a> {
     /// The fee records of the cluster's recently proposed blocks, the latest first.
     blocks: Vec<&'a Fee>,

@@ -16,7 +16,8 @@ use eth::{
 use crate::chain::ChainClient;
 use crate::client_evidence::{Comparison, Setting, Source};
 
-/// A validator client signs a proposal's Gloas messages at most this many epochs before the proposal's epoch.
+/// How many epochs before a proposal's epoch a validator client may sign its proposer preferences and `BuilderRequestAuth` messages
+/// (Gloas).
 const EPOCHS_AHEAD: u64 = 1;
 
 /// Before Gloas, a validator client with active validators is reported as silent if it sends no fee recipients within this many epochs.
@@ -126,8 +127,9 @@ impl ChainClient {
         self.state.client_evidence.lock().expect(first..end, proposers);
     }
 
-    /// Returns true if `slot` is a current or upcoming Gloas slot that a client could already be signing for. Allows one extra epoch,
-    /// because the client's clock may be ahead.
+    /// Returns true if a validator client could be signing proposer preferences or builder requests now for a proposal in `slot`. The slot
+    /// must be under Gloas, not in the past, and at most `EPOCHS_AHEAD + 1` epochs ahead. The `+ 1` allows for a client whose clock is
+    /// fast.
     fn is_coming_under_gloas(&self, slot: Slot) -> bool {
         let spec = &self.config.spec;
         let now = self.current_slot();

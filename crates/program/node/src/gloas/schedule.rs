@@ -1,4 +1,5 @@
-//! Decides when a Gloas readiness test is repeated, and whether its result is shown.
+//! Schedules the repeated tests of whether a component, such as a beacon node, is ready for the Gloas fork. Also decides whether a result
+//! replaces the previous one in the node's status.
 
 use diagnosis::gloas::{Gap, Grade};
 use eth::Slot;
@@ -6,16 +7,17 @@ use eth::Slot;
 /// The maximum backoff after a failed Gloas readiness test, in slots. It is short so that a fix shows up within a minute.
 const RETRY_SLOTS: u64 = 4;
 
-/// A component that has passed is only marked unknown after this many consecutive tests without a usable response, so that restarting it
-/// raises no alert.
+/// How many tests in a row must get no usable response before a component that was ready for Gloas is shown as "readiness unknown". This
+/// keeps a restart of the component, such as a beacon node, from raising an alert.
 const TRIES: u64 = 3;
 
 pub(super) struct Schedule<S> {
-    /// The number of slots to wait before repeating a test that has passed.
+    /// How many slots to wait before testing a component again after it was found ready for Gloas.
     interval: u64,
     due: Slot,
     signs: Option<S>,
-    /// Whether the Gloas readiness test has passed since the tested beacon node or signer last changed, as detected by `is_due`.
+    /// Whether the tested component, such as a beacon node or signer, has been found ready for Gloas. Reset when `is_due` detects that the
+    /// component has changed.
     has_passed: bool,
     /// The number of consecutive failed Gloas readiness tests.
     failures: u64,
@@ -26,10 +28,10 @@ impl<S: PartialEq> Schedule<S> {
         Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
-    /// Returns true if the Gloas readiness test should run now.
+    /// Returns true if it is time to test whether the component, such as a beacon node, is ready for Gloas.
     ///
-    /// `signs` is a snapshot of what is already known about the tested component, such as which Gloas API routes a beacon node is missing.
-    /// If it differs from the last call, earlier results are discarded and the test is due immediately.
+    /// `signs` is what is already known about the component, such as which Gloas API routes it is missing. If this differs from the last
+    /// call, the schedule is reset and the test is due immediately.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
             *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };
@@ -37,8 +39,11 @@ impl<S: PartialEq> Schedule<S> {
         now >= self.due
     }
 
-    /// Records the result of a Gloas readiness test and schedules the next run. `gaps` are the problems that the test found, and it passes
-    /// if none is conclusive. Returns true if the result should replace the one shown in the status.
+    /// Records the result of testing a beacon node, signer or other service for Gloas support, and schedules the next test. `gaps` are the
+    /// problems found. The test passes if none of them is conclusive.
+    ///
+    /// Returns whether the node's status should show this result. Returns false only while a service that passed earlier gives no usable
+    /// response, so that restarting it raises no alert. That grace ends with its `TRIES`th failure in a row.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;

@@ -1,8 +1,10 @@
-//! Warns about a builder that paid less than it promised.
+//! Warns about a builder that paid less for one of the cluster's blocks than its bid promised.
 //!
-//! When comparing bids, the cluster takes a builder's promised payment on trust, up to that builder's `trusted_gwei`. The warning stays for
-//! as long as the cluster still trusts the builder for more than it paid. It does not expire, because the cluster's next block, and so the
-//! next chance to notice, may be months away.
+//! The protocol does not enforce such a promise. So the cluster's builder list gives each builder a limit, `trusted_gwei`, up to which its
+//! promises count when bids are compared.
+//!
+//! The warning lasts as long as that limit is higher than what the builder paid. It has no timeout, because the cluster's next block, and
+//! so the next chance to notice, may be months away.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +15,10 @@ use earnings::{Fee, FeeOutcome};
 
 use crate::chain::ChainClient;
 
-/// Keeps checking whether a builder on the current builder list has paid less than it promised for a block. Checks the fee records in
-/// `stored` and all later ones. Never returns.
+/// Keeps checking whether a builder that the cluster is configured to use has paid less for a block than its bid promised. If so, puts a
+/// warning in the node's status. Never returns.
+///
+/// `stored` holds the payment records of the cluster's earlier blocks. Records of later blocks are checked as they arrive.
 pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     let config = &chain.config;
     let mut broken: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
@@ -28,8 +32,10 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// Returns the latest block for which a builder in `listed` paid less than both its promise and its current `trusted_gwei`. That field caps
-/// how much of a promised payment counts towards the builder's bids. The result includes a command that sets the cap to zero.
+/// Returns the latest block for which a builder in `listed` paid less than its bid promised, and also less than its `trusted_gwei`. That
+/// setting is the most that a builder's promised payment can count for when bids are compared.
+///
+/// The result includes a `phalanx suggest builders` command line that sets `trusted_gwei` to zero for all such builders.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
@@ -46,8 +52,10 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<Broken
     Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
-/// Returns true if `builder` broke its promise for this block, and paid less than its `trusted_gwei`, the largest promise that the cluster
-/// relies on.
+/// Returns true if `builder` built the block that `fee` describes, and paid less than both of these:
+///
+/// - The amount that its bid promised.
+/// - `builder.trusted_gwei`, the largest promise that the cluster trusts from this builder.
 ///
 /// A missing payload is not a breach. The cluster's block may have been late, and a builder may then withhold its payload.
 fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
@@ -56,7 +64,10 @@ fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
         && fee.builder == Some(builder.name())
 }
 
-/// Formats the builder as an argument for `phalanx suggest builders`. Neither a listed URL nor a name can contain a quote.
+/// Formats `builder` as an argument for `phalanx suggest builders`. `trusted_gwei` becomes the `trust=` option, the limit up to which the
+/// builder's promised payments count.
+///
+/// The result is safe to put in shell quotes, because a builder's URL and name cannot contain a quote.
 fn argument(builder: &Builder, trusted_gwei: u64) -> String {
     let mut argument = builder.url.clone();
     let address = builder.url.parse::<url::Url>().ok();

@@ -1,8 +1,8 @@
-//! A confined node runs as a child process of the keeper. This module has the code of both sides. The keeper starts the child and serves
-//! its requests. The child confines itself.
+//! Runs the node in a sandboxed child process. Its parent, the keeper, holds the key shares, starts the child and serves its requests. The
+//! child enters the sandbox by itself. This module has the code of both sides.
 //!
-//! The child's standard input is the socket for requests, and its standard output is the socket to the file broker. Its standard error is a
-//! pipe for the log.
+//! The child's standard input is the socket for its requests. Its standard output is a socket to the file broker, a thread in the parent
+//! that opens files on the child's behalf. Its standard error is a pipe for the log.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -38,23 +38,24 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long this parent process waits for the remaining log lines after the node's process has exited.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The length at which the keeper splits a line of the node's log.
+/// The maximum number of bytes that the parent process reads at once from a line of the sandboxed node's log. Longer lines are forwarded in
+/// pieces.
 const LINE_BYTES: u64 = 1 << 16;
 
 /// The maximum number of distinct paths that are logged when the sandboxed node is denied access to a file.
 const MAX_LOGGED_DENIALS: usize = 32;
 
-/// What the keeper needs to start a confined node as its child process.
+/// What the process that holds the key shares needs to start the node as a sandboxed child process.
 pub struct Program {
     /// The command-line arguments for the child process, which runs the same executable as this process.
     pub arguments: Vec<OsString>,
-    /// The keeper's first message to the child process. [`Child::begin`] returns this message in the child.
+    /// The first message that the parent process sends to the node's child process. [`Child::begin`] returns this message in the child.
     pub greeting: serde_json::Value,
-    /// The node's log file, to which the child may append. `None` if the node has no log file.
+    /// The log file to which the sandboxed node process may append. `None` if the node has no log file.
     pub log: Option<PathBuf>,
 }
 
-/// Starts the node as a confined child process. The current process is its *keeper*, and passes the child's requests to `keeper`. Returns a
+/// Runs the node as a sandboxed child process, and passes its requests, such as for signatures, to the handler `keeper`. Returns a
 /// description of how the child ended.
 ///
 /// The kernel kills the child when the calling thread ends.
@@ -157,7 +158,8 @@ fn is_inherited(name: &str) -> bool {
     })
 }
 
-/// Runs the file broker for the node. Logs each refused path once, up to `MAX_LOGGED_DENIALS` paths.
+/// Opens files on behalf of the sandboxed node, which requests them over `socket`, if `files` allows the access. Logs each refused path
+/// once, up to `MAX_LOGGED_DENIALS` paths.
 fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
     let logged_paths = parking_lot::Mutex::new(BTreeSet::new());
     let log_rejection = |path: &Path| {
@@ -219,11 +221,13 @@ impl Child {
         Ok((Child { requests, broker }, greeting))
     }
 
-    /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). The node must never read the keystores, or
-    /// the additional files listed in `secrets`.
+    /// Puts the calling process, which will run the node, into the sandbox. The sandbox denies it access to the keystores and to the files
+    /// listed in `secrets`.
+    ///
+    /// Returns the socket for requests to the parent process, to be passed to [`run_confined`](crate::run_confined).
     ///
     /// # Errors
-    /// The process has a second thread, or the system fails to confine it.
+    /// The process has a second thread, or the system fails to set up the sandbox.
     pub fn confine(self, config: &Config, secrets: &[PathBuf]) -> io::Result<UnixStream> {
         https::keep_system_certificates();
         let system_paths_without_secrets = files::readable(config, secrets);

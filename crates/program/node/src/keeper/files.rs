@@ -1,4 +1,5 @@
-//! Decides which files a confined node may use. For files in the data directory, the table in `store::names` defines the access rights.
+//! Decides which files the node's sandboxed network process may read or write. The rights for each file in the data directory are listed in
+//! `store::names`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -45,10 +46,10 @@ const READABLE: [&str; 9] = [
     "/nix/store",
 ];
 
-/// The file access rights of a confined node, kept up to date if its working directory is renamed.
+/// The file access rights of a sandboxed node, kept up to date if its working directory is renamed.
 ///
-/// The broker compares absolute paths. Renaming the working directory changes what each relative path resolves to, so the rights are then
-/// derived again. The node itself cannot rename a directory.
+/// The rights are stored by absolute path. Renaming the working directory changes what relative paths in the configuration resolve to, so
+/// the rights are then derived again. The node itself cannot rename a directory.
 pub(super) struct CurrentFiles {
     config: Config,
     log: Option<PathBuf>,
@@ -76,7 +77,7 @@ impl CurrentFiles {
     }
 }
 
-/// The file access rights of a confined node. All paths are absolute.
+/// The file access rights of the node's sandboxed network process. All paths are absolute.
 struct Files {
     rights_by_path: BTreeMap<PathBuf, Right>,
     /// Directories whose files the node may write.
@@ -86,7 +87,7 @@ struct Files {
 }
 
 impl Files {
-    /// Derives the node's access rights from its configuration and from the table in `store::names`.
+    /// Determines which files the sandboxed node may access, and how, from its configuration and from the table in `store::names`.
     fn of(config: &Config, log: Option<&Path>) -> Files {
         let data = &config.data;
         let path_of = |name| match name {
@@ -149,7 +150,7 @@ impl Files {
         }
     }
 
-    /// Returns the node's right to `path`, or `None` if the node has no access.
+    /// Returns what the sandboxed node may do with `path`, such as read or write it. Returns `None` if it has no access.
     fn right(&self, path: &Path) -> Option<Right> {
         if let Some(right) = self.rights_by_path.get(path) {
             return Some(*right);

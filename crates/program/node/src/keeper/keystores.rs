@@ -106,20 +106,22 @@ impl Keystores {
         Ok(Keystores { directory: found, count, file_errors, keyring, key_cache })
     }
 
-    /// The list of the validators whose keystores are decrypted first.
+    /// Returns a shared handle to the queue of validators whose keystores are decrypted first, because they will need to sign soonest.
     pub(crate) fn urgent_validators(&self) -> UrgentValidators {
         self.directory.urgent_validators()
     }
 
-    /// Gives the keyring to `custody`, which can sign with each key share as soon as the share is decrypted.
+    /// Gives `custody`, the signing service, access to the key shares in these keystores. It can sign with each share as soon as that share
+    /// is decrypted.
     pub(crate) fn hand_to(&self, custody: &Custody, spec: Arc<Spec>) {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. If any validator is left without its key share, returns the errors
-    /// from reading and decrypting the keystores. Otherwise returns an empty list.
+    /// Decrypts all keystores, to test whether the node could start. The result depends on whether every validator then has its key share:
     ///
-    /// A validator that simply has no keystore adds no error. If that is the only problem, the list is empty and a warning is logged.
+    /// - If so, returns an empty list.
+    /// - If not, returns the errors from reading and decrypting the keystores. If there were no errors, some keystores are simply absent.
+    ///   The list is then empty, and a warning is logged.
     ///
     /// Uses one thread, because decryption needs a lot of memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {

@@ -39,7 +39,8 @@ type Reply = Result<Response, Failure>;
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
 impl Link {
-    /// Creates a link that passes each request to the function `handler`.
+    /// Creates the node's connection to the process that holds its key shares and slashing DB. The connection passes each request, such as
+    /// one for a signature, to `handler` and returns its reply.
     pub(crate) fn new(
         handler: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static,
     ) -> Link {
@@ -111,7 +112,7 @@ impl Link {
         self.0(request)
     }
 
-    /// Sends a request, and returns only whether the request succeeded.
+    /// Sends a request to the process that holds the key shares, and waits for the response. Returns only whether the request succeeded.
     pub(crate) async fn notify(&self, request: Request) -> Result<(), Failure> {
         self.request(request).await.map(drop)
     }

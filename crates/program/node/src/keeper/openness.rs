@@ -1,10 +1,11 @@
-//! Decides whether a node runs confined. There are only three causes of an unconfined start:
+//! Decides whether a node runs in the sandbox ("confined"), which keeps its networking code away from the key shares. It starts without the
+//! sandbox in only three cases:
 //!
-//! - A setting prevents confinement.
-//! - The operator has approved a ceremony, or has restored a backup.
-//! - The system does not support confinement, and the node has never run confined.
+//! - A setting prevents sandboxing.
+//! - The operator has approved a key ceremony, or has restored a backup. The networking code may then have to handle key shares.
+//! - The system does not support the sandbox, and the node has never run in it.
 //!
-//! An intruder in a confined node cannot trigger any of these.
+//! An attacker who controls a sandboxed node cannot bring about any of these.
 
 use std::path::Path;
 use std::{fmt, io};
@@ -14,30 +15,34 @@ use store::{DataDirectory, changes, names};
 
 use crate::{Config, Error};
 
-/// The content of [`names::RAN_CONFINED`] if the last sandboxed run was as root. That file marks that the node has run in the sandbox.
+/// What the marker file [`names::RAN_CONFINED`] contains if the node last ran in the sandbox as root. `phalanx check` reads the file to
+/// warn about running as root.
 const AS_ROOT: &[u8] = b"root\n";
 
-/// The content of [`names::RAN_CONFINED`] if the last sandboxed run was not as root. That file marks that the node has run in the sandbox.
+/// What the marker file [`names::RAN_CONFINED`] contains if the node last ran in the sandbox as a user other than root. `phalanx check`
+/// reads the file to warn about running as root.
 const AS_USER: &[u8] = b"user\n";
 
 /// The reason why a node runs unconfined. An unconfined node holds its key shares in its own process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnconfinedReason {
-    /// The operator has turned confinement off.
+    /// The operator has turned the sandbox off with `--confine=false`.
     Setting,
     /// The system does not support confinement. The string says why.
     System(String),
-    /// `--switch-keymanager-address` is set, so the node sends its keystores to that keymanager API. A sandbox would not protect the
-    /// shares: while the API is down, a compromised node could listen on its port and receive the keystores.
+    /// `--switch-keymanager-address` is set, so the node sends its new keystores to that keymanager API when its key shares are replaced.
+    ///
+    /// A sandbox could not keep the shares from compromised network code: while the API is down, that code could listen on the API's port
+    /// and receive the keystores.
     KeyManager,
-    /// The cluster lock file or the identity key file is a pipe, which can be read only once. With a sandbox, two processes read these
-    /// files: the sandboxed node, and the keeper that holds its key shares.
+    /// The node runs without the sandbox because the cluster lock file or the identity key file is a pipe. A pipe can be read only once,
+    /// but with the sandbox two processes would each have to read it.
     Pipe,
-    /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from when the operator approves the cluster
-    /// change until the node runs with the new cluster lock.
+    /// The node runs without the sandbox because it has to take part in a key ceremony, which needs access to the key shares. This lasts
+    /// from when the operator approves the cluster change until the node runs with the new cluster lock.
     Ceremony,
-    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. The networking process must never
-    /// see key shares while it is sandboxed, so the node runs without the sandbox.
+    /// The node runs without the sandbox because it was restored from a backup, and may still have to fetch newer key shares from its
+    /// peers. A sandboxed node must never see key shares, so it could not do that.
     Recovery,
 }
 
@@ -50,9 +55,9 @@ impl UnconfinedReason {
         UnconfinedReason::decide(config, sandbox::blocker)
     }
 
-    /// Returns the reason why the node has to run unconfined, or `None` if it runs confined.
+    /// Returns the reason why the node's network code has to run without the sandbox (unconfined), or `None` if it runs in the sandbox.
     ///
-    /// `blocker` tests whether the system supports confinement, and returns an explanation if the system does not.
+    /// `blocker` tests whether the system supports the sandbox, and returns an explanation if it does not.
     fn decide(
         config: &Config,
         blocker: impl FnOnce() -> io::Result<Option<String>>,
@@ -81,7 +86,7 @@ impl UnconfinedReason {
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
 
-    /// Returns the setting that prevents confinement, if any.
+    /// Returns the reason if a setting prevents the node from running in the sandbox, or `None` if none does.
     fn by_settings(config: &Config) -> Option<UnconfinedReason> {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
@@ -99,9 +104,10 @@ impl UnconfinedReason {
         None
     }
 
-    /// Returns a temporary reason to run unconfined, if there is one: a recovery or a ceremony.
+    /// Returns a temporary reason for the node to run without the sandbox, if there is one. Either the node is still catching up after a
+    /// restore from a backup, or it has to take part in a key ceremony.
     ///
-    /// A ceremony counts from the time it is approved until the node switches to the new cluster lock.
+    /// A key ceremony counts from the time it is approved until the node switches to the new cluster lock.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(UnconfinedReason::Recovery);
@@ -112,13 +118,14 @@ impl UnconfinedReason {
         None
     }
 
-    /// Whether this reason to run unconfined is temporary, so that the node will confine itself again.
+    /// Whether this reason to run without the sandbox is temporary. The node returns to the sandbox once its key ceremony or key share
+    /// recovery has ended.
     pub fn is_temporary(&self) -> bool {
         matches!(self, UnconfinedReason::Ceremony | UnconfinedReason::Recovery)
     }
 }
 
-/// Returns the error for a setting that conflicts with `--require-confinement`.
+/// Returns the error for a setting that rules out the sandbox, although `--require-confinement` makes the sandbox mandatory.
 fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
     Error::Setting {
         flag: "--require-confinement",
@@ -147,8 +154,8 @@ impl fmt::Display for UnconfinedReason {
     }
 }
 
-/// Whether `path` is a non-regular file such as a pipe, or a per-process path such as `/dev/stdin`. The keeper and the node might read
-/// different data from such a path.
+/// Whether `path` is a non-regular file such as a pipe, or a per-process path such as `/dev/stdin`. The sandboxed node and its parent
+/// process might read different data from such a path.
 fn is_special_file(path: &Path) -> bool {
     let differs_by_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())
@@ -160,8 +167,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Returns true if the confined node runs as root, according to the marker file from its last confined start. If that file cannot be read,
-/// returns whether this process runs as root.
+/// Returns true if the node ran as root the last time that it started in the sandbox. Each such start records this in a file in the data
+/// directory. If that file cannot be read, returns whether the calling process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,

@@ -24,9 +24,10 @@ use crate::Config;
 /// shares), which writes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeFacts {
-    /// Whether an external validator client signs for the node.
+    /// Whether this node uses an external validator client, such as Lighthouse, to sign with its key shares.
     pub(crate) has_client: bool,
-    /// The scheduled gas limit for the client's next proposer preferences. See [`scheduled_gas_limit`].
+    /// The gas limit that the validator client must sign in its next proposer preferences, according to the chain's gas limit schedule. See
+    /// [`scheduled_gas_limit`].
     pub(crate) scheduled_gas_limit: Option<u64>,
 }
 
@@ -97,8 +98,10 @@ pub(crate) struct Writer {
     network: eth::Version,
     /// This operator's index in the cluster lock's operator list.
     position: usize,
-    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect even if the overrides file that
-    /// they came from is lost. The node's `FeeState` keeps them too, so the validator client and the node still agree.
+    /// The verified builder registrations that override a validator's fee recipient or gas limit in the cluster lock.
+    ///
+    /// They are kept even if the file that they came from is lost. The node itself does the same, so the validator client's config stays
+    /// consistent with the values that the node uses.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// When the next future-dated registration takes effect, in Unix seconds.
     next_due: Option<u64>,
@@ -207,7 +210,8 @@ impl Writer {
         Outcome { is_rewritten: false, problem: self.problem.clone() }
     }
 
-    /// Derives the proposer config inputs that a running node would send, using only the settings and files. Returns `None` if the chain's
+    /// Works out two inputs for the validator client's proposer config: whether an external validator client is in use, and the network's
+    /// scheduled gas limit. A running node normally supplies them, but this uses only settings and files. Returns `None` if the chain's
     /// constants are neither built in nor stored.
     fn facts_from_files(&self) -> Option<NodeFacts> {
         let spec = ChainFile::of(&self.config.data).known(self.network).ok()??.spec;

@@ -1,7 +1,7 @@
-//! Decrypts the node's keystores, and finds out whether they need the passphrase.
+//! Decrypts the node's keystores, and finds out whether they need the operator's keystore passphrase.
 //!
-//! A cluster change needs to know this, because it uses the passphrase for the new keystores only if the current ones use it. The
-//! configuration cannot answer the question: the operator may have re-encrypted the keystores since the node started.
+//! When a change to the cluster creates new keystores, they are encrypted with that passphrase only if the current ones are. The
+//! configuration does not show this, because the operator may have re-encrypted the keystores since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;

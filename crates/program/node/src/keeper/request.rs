@@ -17,50 +17,56 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper, the process that holds the key shares and the slashing protection database.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name.
+/// No request returns a secret, or approves a cluster change or an exit in the operator's name.
 ///
 /// Key shares can have an expiry epoch, after which they stop signing. A request can make them expire sooner, but cannot postpone or remove
-/// the expiry. Only a key ceremony can promise an expiry epoch to the peers, or withdraw that promise.
+/// the expiry. When a key ceremony replaces the shares, the operators agree on such an epoch. Only that ceremony can commit this node to
+/// it, or undo the commitment.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Query or update the ledger, or sign.
+    /// Query or update the slashing protection database, or sign with the key shares.
     Custody(custody::request::Request),
     /// Read the keystores, and check that the slashing protection database can be opened. Allowed only once.
     ///
-    /// The field passes on the cluster lock and the identity key that the node has already read. The key is secret, so the field is never
-    /// serialized, and only reaches a receiver in the same process.
+    /// If the key shares are held in the node's own process, the field saves reading the cluster lock and the identity key a second time. A
+    /// separate key-holding process receives an empty field, because the identity key is secret and is never serialised.
     Prepare(#[serde(skip)] PreloadedFiles),
-    /// Reports that the node has bound its ports.
+    /// Notifies the process that holds the key shares that the node is ready to start: it has read its files and bound its ports.
     Prepared,
     /// Begin decrypting the keystores early, to make the start faster. This request is optional.
     DecryptAhead,
-    /// Open the slashing protection database. Allowed only once.
+    /// Open the slashing protection database. Allowed only once each time the node runs.
     ///
-    /// `chain` is the chain's constants and fork schedule, in the format of `chain.json`. `has_new_shares` is true on the first start with
-    /// new key shares. `is_unused` is true if, in addition, nothing can have been signed with those shares yet.
+    /// - `chain`: the beacon chain's constants and fork schedule, as JSON.
+    /// - `has_new_shares`: this is the first start since the node received new key shares.
+    /// - `is_unused`: the shares are new, and nothing can have been signed with them. False if the node starts after the first slot in
+    ///   which they may sign.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Long-poll for the validators whose key shares are decrypted. The field is the decryption progress that the node last saw. The
     /// response comes as soon as the progress differs from that, or immediately if the field is `None`.
     Shares(Option<Decryption>),
     /// Decrypt the keystores of these validators next, in this order.
     DecryptFirst(Vec<GroupKey>),
-    /// Store this content of `chain.json`.
+    /// Save the beacon chain's constants and fork schedule, given as JSON, to `chain.json` in the data directory.
     StoreChain(String),
-    /// Bring the validator client's proposer config up to date. If someone else wrote or edited the file, only check it against the
-    /// cluster's settings.
+    /// Update `proposer-config.json`, which configures the validator client. If Charon or the operator wrote or edited that file, leave it
+    /// unchanged and only compare it with the cluster's settings.
     UpdateProposerConfig(NodeFacts),
     /// Return the paths of the secrets that other users can read.
     ExposedSecrets,
-    /// Encrypt the current key shares into a share bundle for these recovery keys.
+    /// Return a copy of the current key shares, encrypted to these `age` public keys. Each key belongs to one of the node's backups, which
+    /// holds the secret key.
     Seal(Vec<String>),
-    /// Delete the old key shares.
+    /// Delete the key shares of previous cluster locks. Fails unless they expired more than `KEPT_EPOCHS` epochs ago and a backup holds the
+    /// current shares.
     #[serde(rename = "DeleteFormer")]
     DeleteOldShares,
     /// The cluster continues without this operator, so take the key shares out of use.
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
     Usage,
-    /// Wait until the operator stops the node.
+    /// Respond only once the operator has asked to stop the node. A sandboxed node keeps this request pending, and shuts down when it
+    /// completes.
     AwaitStop,
     /// Wait until the ledger's thread has ended.
     AwaitClosed,
@@ -71,26 +77,29 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The cluster lock and the identity key that the node has already read, so that the receiver of `Request::Prepare` need not read them
-/// again.
+/// The cluster lock and the identity key that the node has already read. They are passed in `Request::Prepare`, so that the code that holds
+/// the key shares need not read them again.
 ///
-/// The identity key is secret and is never serialized. So a sandboxed node, whose requests go over a socket, passes `None`.
+/// `None` if that code runs in a separate process, because the identity key is secret and is never sent over a socket.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Response {
     Done,
-    /// The response to [`Request::Custody`], or `None` if the ledger is closed.
+    /// The result of a signing or slashing protection request ([`Request::Custody`]). `None` if the slashing protection database has
+    /// already been closed.
     Custody(Option<custody::request::Response>),
     StartupChecks(StartupChecks),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
     Shares(Decryption, BTreeSet<GroupKey>),
-    /// The node's key shares, encrypted for its backups, as JSON.
+    /// An encrypted copy of the node's key shares, as JSON. It is encrypted to the recovery keys in the node's backups, so that a node
+    /// restored from an older backup can recover these shares.
     #[serde(rename = "Parcel")]
     ShareBundle(String),
-    /// The keeper's CPU time, and the number of warnings and errors per log topic since the previous request.
+    /// Metrics of the process that holds the key shares: its CPU time, and the number of warnings and errors per log topic since the
+    /// previous request.
     Usage {
         processor: Duration,
         logged: BTreeMap<String, [u64; 2]>,
@@ -100,7 +109,8 @@ pub(crate) enum Response {
 /// The progress of keystore decryption, as reported to the node by the process that holds the key shares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// Incremented when more key shares become ready for use. Any change wakes the node; the value itself means nothing.
+    /// A change counter, incremented whenever more key shares become ready for use. The node waits for this struct to change, so an
+    /// increment notifies it of those shares. The value itself means nothing.
     pub(crate) uses: u64,
     /// How many log lines about the decryption progress have been written so far.
     pub(crate) reports: u64,

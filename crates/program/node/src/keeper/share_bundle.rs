@@ -13,14 +13,18 @@ use crate::changes::addresses;
 use crate::error::Failure;
 use crate::{Config, Error};
 
-/// Which cluster lock's keystores to read.
+/// Selects which key shares to read: those of the current cluster lock, or those of the next one, which a key ceremony has produced but the
+/// node has not switched to yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shares {
     Present,
     Next,
 }
 
-/// Encrypts this node's key shares of `lock` to the recovery keys in `recipients`. This is slow, because it decrypts all keystores.
+/// Creates an encrypted copy of this node's key shares for the cluster lock `lock`. `recipients` are the public keys to encrypt to, whose
+/// secret keys are in the node's backups. `generation` labels the copy with the position of `lock` among the cluster's successive locks.
+///
+/// This is slow, because it decrypts all keystores.
 pub(crate) fn seal(
     config: &Config,
     key: &NodeKey,

@@ -15,10 +15,12 @@ use crate::{Config, Error};
 const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: duties start once no other client has \
     attested with them for the period set by --doppelganger-epochs";
 
-/// The startup checks that the engine must complete before it signs.
+/// Which safety checks a starting node must pass before it signs. There are two: a doppelganger check, and asking the peers whether its
+/// slashing protection database is missing signatures.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct StartupChecks {
-    /// Whether the node trusts its ledger to be up to date, and so skips the rollback check.
+    /// True if the node assumes that its slashing protection database is up to date. If false, it first asks its peers whether the database
+    /// is missing signatures.
     pub(crate) trusts_ledger: bool,
     /// The length of the doppelganger check in epochs, or zero for no check.
     pub(crate) doppelganger_epochs: u64,
@@ -26,7 +28,10 @@ pub(crate) struct StartupChecks {
 }
 
 impl StartupChecks {
-    /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
+    /// Decides whether the node runs a doppelganger check, and whether its peers must confirm that its slashing protection database is up
+    /// to date. Also updates the file that marks a doppelganger check as pending.
+    ///
+    /// Call this before the database is created, because a missing database is how the node recognises its first start.
     ///
     /// - `has_new_shares`: this is the first start with new key shares.
     /// - `are_shares_unused`: the shares are new, and no other process can have signed with them.

@@ -44,8 +44,10 @@ impl Runtime {
         }
     }
 
-    /// If `input` delivers an epoch's duties, removes and returns the stored exits of the validators that `input` lists. Other exits stay
-    /// queued, because the engine rejects exits of validators that it does not know yet.
+    /// If `input` delivers an epoch's duties, removes and returns the queued voluntary exits of the validators that it lists. These are
+    /// partially signed exits that were loaded from disk at startup.
+    ///
+    /// Other exits stay queued, because the duty engine rejects exits of validators that it does not know yet.
     fn take_submittable_exits(&mut self, input: &Input) -> Vec<eth::SignedVoluntaryExit> {
         let Input::Resolved(duties) = input else { return Vec::new() };
         self.stored_exits
@@ -53,7 +55,8 @@ impl Runtime {
             .collect()
     }
 
-    /// Deletes partial exits once the fully signed exits are stored, whether or not a beacon node has accepted them.
+    /// If `input` reports an attempt to publish voluntary exits, deletes their partial signatures from disk. It does so even if no beacon
+    /// node accepted the exits, because the fully signed exits are stored by then.
     fn delete_published_exits(&self, input: &Input) {
         let Input::Published { duty, assignments, .. } = input else { return };
         if duty.kind == DutyKind::Exit {

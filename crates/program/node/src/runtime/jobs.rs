@@ -11,7 +11,8 @@ use slashing::{Request, Watermark};
 use super::{Components, Runtime};
 
 impl Runtime {
-    /// Checks with the ledger whether the value could be signed, without recording anything.
+    /// Asks the slashing protection database whether the messages in `request` could be signed, without recording them. `value` is the hash
+    /// of the consensus value that they come from. The result goes to the duty engine.
     pub(super) fn check_ledger(&self, duty: Duty, value: Hash, request: Request) {
         self.spawn(|parts| {
             let ledger = parts.ledger.clone();
@@ -47,7 +48,8 @@ impl Runtime {
         });
     }
 
-    /// Queries a peer for the watermarks of the signatures that it has seen from this node. The engine retries after a failure.
+    /// Asks the peer `to` for the highest epochs and slots that it has seen this node sign (the watermarks). The duty engine retries after
+    /// a failure.
     pub(super) fn query_watermarks(&self, to: qbft::PeerIndex, query: duty::WatermarkQuery) {
         let host = self.parts.host.clone();
         let results = self.result_sender.clone();

@@ -1,4 +1,4 @@
-//! Executes the engine's outputs.
+//! Carries out the actions that the duty engine requests, such as sending messages to peers or querying a beacon node.
 
 use std::time::Duration;
 
@@ -131,7 +131,8 @@ impl Runtime {
         self.end_restore();
     }
 
-    /// Removes the restore marker once both the rollback check and the doppelganger check have finished.
+    /// Deletes the file that marks the node as restored from a backup, once both startup checks have finished. One asks the peers whether
+    /// the slashing protection database is missing signatures, and the other is the doppelganger check.
     fn end_restore(&self) {
         if self.parts.engine.start_check().is_none() && !self.parts.engine.is_checking_for_doppelgangers() {
             store::backups::remove_restored_marker(&self.parts.data);

@@ -1,4 +1,5 @@
-//! Exchanges priorities with the peers when the engine requests it, and logs what the cluster agrees on.
+//! Runs Charon's priority protocol when the duty engine requests it, and logs the result. In that protocol, each node ranks the versions,
+//! protocols and block types that it supports, and the cluster agrees on the common ones.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::Runtime;
 /// is kept so that only changes are logged.
 #[derive(PartialEq, Eq)]
 pub(super) struct Common {
-    /// The agreed values for each topic, most preferred first.
+    /// Each negotiated topic (versions, protocols or block types), with the options that the cluster agreed on, most preferred first.
     topics: Vec<(String, Vec<String>)>,
     is_without_builders: bool,
 }
@@ -31,7 +32,7 @@ impl Runtime {
         });
     }
 
-    /// Logs the priorities that the cluster agreed on, if they have changed.
+    /// Logs the versions, protocols and block types that the cluster's nodes have negotiated, if the result has changed.
     pub(super) fn log_priorities(&mut self, common: &CommonPriorities) {
         let texts = |topic| common.on(topic).map(str::to_owned).collect::<Vec<_>>();
         let topics = common.topics.iter().map(|one| (one.topic.clone(), texts(&one.topic))).collect();

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Components, Runtime};
 
-/// How often the clock is compared with wall time.
+/// How often the node's monotonic clock is compared with the system time.
 pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
 
 /// The minimum interval between clock drift warnings in the log.
@@ -41,7 +41,8 @@ impl Runtime {
         }
     }
 
-    /// Reports whether the peers contradict this machine's clock.
+    /// Records in the node's status whether this machine's clock differs so much from most peers' clocks that duties are missed. Logs an
+    /// error when that begins.
     pub(super) fn note_clock(&mut self) {
         let is_wrong = self.parts.engine.is_clock_wrong();
         if is_wrong == self.is_clock_wrong {
@@ -71,8 +72,10 @@ impl Runtime {
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
-    /// Returns true if the node's current key shares are not known to work. The node must then keep its old shares from before the last key
-    /// rotation. If an external validator client holds the current shares, only its attestations can show that they work.
+    /// Returns true if the node cannot currently sign with all of its key shares: its signers are missing some, it is withholding
+    /// attestations, or the doppelganger check is still running. The node must then keep any old shares that the current ones replaced.
+    ///
+    /// If an external validator client holds the shares, false does not prove that they work. Only its attestations can show that.
     fn cannot_use_shares(&self) -> bool {
         let Components { engine, own_signing, keys, .. } = &self.parts;
         let lacks_shares = own_signing
@@ -81,7 +84,8 @@ impl Runtime {
         lacks_shares || engine.withholds().is_some() || engine.is_checking_for_doppelgangers()
     }
 
-    /// Reports whether the engine is withholding slashable signatures, and what a starting node is waiting for.
+    /// Updates the node's status and metrics with two facts from the duty engine: whether it is withholding attestations as a precaution
+    /// against slashing, and what the startup slashing protection check is still waiting for.
     pub(super) fn note_withheld(&mut self) {
         let check = self.parts.engine.start_check();
         if check != self.start_check {

@@ -1,4 +1,5 @@
-//! Signs proposer preferences and builder authorizations (Gloas), and retries until both succeed.
+//! Signs the messages that a proposer needs ahead of its slot under Gloas: the proposer preferences, and the `BuilderRequestAuth` messages
+//! that authenticate its bid requests to builders. Retries until both succeed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ const MAX_BACKOFF: u64 = 4;
 /// block and attestations.
 const QUIET_PART: i64 = 60;
 
-/// Signs the proposer preferences and builder authorizations of each epoch. Clones share the tasks, which end when the last clone
-/// is dropped.
+/// Runs one background task per epoch to sign its proposer preferences, and the `BuilderRequestAuth` messages that authenticate bid
+/// requests to builders. Clones share these tasks, which end when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct ProposerMessages {
     client: Arc<Client<EngineBackend>>,
@@ -46,11 +47,11 @@ impl ProposerMessages {
         ProposerMessages { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Starts a task that signs the proposer preferences and builder authorizations for an epoch's proposals. Aborts any earlier task for
-    /// that epoch, because a reorg may have changed the duties.
+    /// Starts a task that signs the proposer preferences for an epoch's proposals, and the messages that authenticate their bid requests to
+    /// builders. Aborts any earlier task for that epoch, because a reorg may have changed the duties.
     ///
-    /// Does nothing if the epoch's proposer or attester duties are unknown, so the earlier task keeps running. The attester duties are
-    /// needed because the preferences contain their dependent root.
+    /// Does nothing if the epoch's proposer or attester duties are unknown, so the earlier task keeps running. The attester duties matter
+    /// because proposer preferences contain the dependent root of the attester duties.
     pub(crate) fn request(&self, resolved: EpochDuties) {
         if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| resolved.unknown.contains(kind)) {
             return;
@@ -67,7 +68,8 @@ impl ProposerMessages {
         epochs.insert(resolved.epoch, Work { resolved, _task: task });
     }
 
-    /// Signs authorizations for the new builders whenever the cluster's builder list changes.
+    /// Whenever the cluster's builder list changes, signs the `BuilderRequestAuth` messages that are needed to request bids from the new
+    /// builders.
     pub(crate) async fn follow_builders(self) {
         let mut builders = self.chain.config.builders.list.subscribe();
         while builders.changed().await.is_ok() {

@@ -23,11 +23,13 @@ struct Batch {
     begin_ns: i64,
 }
 
-/// Splits the signing of an epoch's remaining selection proofs into batches. Each batch holds the proofs for at least two consecutive
-/// slots.
+/// Splits the selection proofs for an epoch's remaining slots into batches, and schedules when each batch is signed.
 ///
-/// One batch is started in each slot, after that slot's attestations, so the signing gets further and further ahead of the duties. A batch
-/// starts immediately if it is needed for the current slot, or if a single batch is enough for an epoch.
+/// Normally one batch starts per slot, after that slot's attestations are due. Every batch but the last covers at least two slots, so the
+/// signing gets ahead of the duties.
+///
+/// A batch starts immediately instead if it covers the current slot, or if the cluster has so few validators that a whole epoch fits in one
+/// batch.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
     let now = spec.slot_at_ns(now_ns);
     let end = spec.first_slot(Epoch(epoch.0 + 1));

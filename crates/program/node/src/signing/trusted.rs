@@ -26,7 +26,7 @@ pub(crate) struct OwnShares {
     pub(super) custody: CustodyHandle,
     pub(super) keys: Arc<KeyTable>,
     pub(super) share: ShareIndex,
-    /// The validators whose key shares have been decrypted by the process that holds them.
+    /// The validators whose key shares are decrypted and ready to sign, as last reported by the key-holding process behind `keeper`.
     pub(super) held: Mutex<BTreeSet<GroupKey>>,
 }
 
@@ -43,10 +43,12 @@ impl OwnShares {
         Ok(Arc::new(shares))
     }
 
-    /// Tracks the keystore decryption until it finishes. Returns true if any keystore was decrypted.
+    /// Waits until this node's validator keystores have been decrypted, and calls back as that progresses. Returns true if at least one was
+    /// decrypted.
     ///
-    /// `on_ready` is called when more key shares have been decrypted. `on_report`, which may be expensive, is called on each progress
-    /// report and at the end. `urgent` receives the validators decrypted so far, and returns those to decrypt next.
+    /// - `on_ready` is called when more key shares can sign.
+    /// - `on_report` is called instead whenever the progress is logged, and at the end. It may be expensive.
+    /// - `urgent` is given the validators whose shares are ready, and returns those to decrypt next.
     pub(super) async fn follow(
         &self,
         on_ready: impl Fn(),
@@ -68,11 +70,11 @@ impl OwnShares {
         false
     }
 
-    /// Signs the messages if the keeper process holds the key shares for all of them. The keeper skips any block or attestation that is not
-    /// recorded in its slashing protection database.
+    /// Signs the messages with this node's own keystores. Skips any block or attestation that is not recorded in the slashing protection
+    /// database.
     ///
-    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then splits the messages between the signers,
-    /// and calls them in parallel.
+    /// Returns an empty map unless those keystores can sign all the messages. Some key shares may be in a remote signer, for example.
+    /// `signer::Signers` then splits the messages between the signers, and calls them in parallel.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],

@@ -43,15 +43,17 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// The time from which the slashing protection database is trusted without confirmation from the peers, because the key shares have
-    /// never signed. Set only on the first start with new shares, and only if their first slot has not ended yet.
+    /// Set if the key shares have never signed, so that the peers need not confirm that the slashing protection database is up to date. The
+    /// duty engine uses it as its start time, and the node signs from the following slot on.
+    ///
+    /// `None` unless this is the first start with new shares, and the first slot in which they may sign has not ended yet.
     pub(super) unused_since: Option<duty::Time>,
-    /// True if this is the first start with new key shares, even if their first slot has already ended. After such a late start,
-    /// `unused_since` is `None`.
+    /// True if this is the first start since the node received new key shares. Unlike `unused_since`, it is set even if the node starts
+    /// late and misses the first slot in which those shares may sign.
     pub(super) has_new_shares: bool,
 }
 
-/// A node whose components have all started, except for its runtime.
+/// A node whose components have all started, except for `runtime`, the event loop that drives the duty engine.
 pub(super) struct Node {
     runtime: Runtime,
     requests: mpsc::Receiver<EngineRequest>,

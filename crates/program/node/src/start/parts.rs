@@ -67,7 +67,7 @@ pub(super) struct Signing {
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// The state that `follow_lifecycle` needs, besides `Parts`, to start the tasks for cluster changes, restores and backups.
+/// The extra inputs needed at startup by the background tasks that handle cluster changes, restores and backups.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) proofs: changes::KnownProofs,
@@ -194,7 +194,9 @@ impl Parts<'_> {
         tasks.spawn("the keymanager task", status::watch::keymanager(status(), failed_imports));
     }
 
-    /// Returns a callback that sets or clears this risk in the status, for a component that has no access to the status.
+    /// Returns a callback that reports whether `risk` is currently present (true) or not (false). A risk is an ongoing problem that no
+    /// missed duty would reveal. The callback lets a component update the status shown to the operator without having access to that
+    /// status.
     pub(super) fn risk_reporter(&self, risk: Risk) -> impl Fn(bool) + Send + use<> {
         let status = Arc::clone(&self.status);
         move |is_present| status.note_risk(risk, is_present)

@@ -15,8 +15,11 @@ use tokio::task::spawn_blocking;
 use super::Status;
 use crate::chain::ChainClient;
 
-/// How many epochs in the future the slot of a success or failure may be when it is loaded from disk. Future slots are possible because
-/// proposer preferences are signed up to two epochs in advance.
+/// How many epochs in the future a saved success or failure may be dated. The node saves these for its beacon nodes, signers and builders,
+/// and discards any with a later date when it loads them.
+///
+/// A result is dated by its duty's slot. That slot can be in the future, because proposer preferences are signed up to two epochs in
+/// advance.
 const EPOCHS_AHEAD: u64 = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

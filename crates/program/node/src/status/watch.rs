@@ -16,11 +16,12 @@ use tokio::time::sleep;
 use super::Status;
 use crate::keymanager::FailedImports;
 
-/// While a peer reports that it cannot perform its duties, its info is refreshed once per this many polls. Otherwise its recovery would go
-/// unnoticed for a minute.
+/// While a peer reports that it cannot perform its duties, this node requests the peers' status once per this many ticks of
+/// `POLL_INTERVAL`. The regular refresh could take a minute to show that the peer has recovered.
 const RETRY_AFTER: u64 = 5;
 
-/// The start times of problems are recorded once per this many polls. That is enough, because they are only displayed to the minute.
+/// Once per this many ticks of `POLL_INTERVAL`, the node notes when each problem in its status report began. That is often enough, because
+/// these times are only displayed to the minute.
 const ONSETS_AFTER: u64 = 5;
 
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);

@@ -17,26 +17,28 @@ use store::row::Writer;
 
 use self::files::{Change, Scene};
 
-/// One case of the crash test: a file that a running node updates repeatedly, with the functions to write and read it.
+/// A file that a running node keeps up to date, with the functions to write and read it. This module's crash test kills a process in the
+/// middle of writing each such file, and checks what survives.
 struct Kept {
     name: &'static str,
     promise: Promise,
-    /// Opens the file as a starting node does. Returns a closure that writes one numbered change to it.
+    /// Opens the file under test as a starting node does, and returns a closure that writes to it. The closure takes a number and stores it
+    /// in the file, so that the test can later tell which write survived a kill.
     open: fn(&Scene) -> Change<'_>,
-    /// Reads the file, and returns the sequence number of the latest change written to it, or 0 if the file is missing. A damaged file
-    /// gives 0 or a panic.
+    /// Reads the file under test, and returns the sequence number of the latest write that it holds. The test numbers its writes from 1,
+    /// and 0 means that the file is missing. If the file is damaged, the function either returns 0 or panics.
     read: fn(&Scene) -> u8,
 }
 
 /// A store's guarantee about when a write reaches its file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Promise {
-    /// The data is in the store's file when the write call returns.
+    /// The storage code under test writes synchronously: the data is in its file by the time the write function returns.
     AtReturn,
-    /// The data is in the store's file when the write call returns. However, no other process can read that file while the writing process
-    /// runs.
+    /// The data is in the file under test as soon as the write call returns. However, the file is locked, so the test cannot read it until
+    /// the writing process has ended.
     AtReturnAndLocked,
-    /// The data reaches the store's file soon after the write call returns, even if no further write follows.
+    /// The data reaches the file under test in the background, soon after the write call returns, even if no further write follows.
     InBackground,
 }
 
@@ -84,7 +86,7 @@ const BY_SWITCH: &str =
 const MARKER: &str =
     "it is a marker that a running node only deletes, and a lost deletion repeats a precaution";
 
-/// The other files that a node writes, each with the reason why it has no row in [`KEPT`].
+/// The files that a node writes but that this kill test does not cover, each with the reason. [`KEPT`] lists the files that it does cover.
 const NOT_COVERED: &[(&str, &str)] = &[
     (names::SIGNING_HISTORY, BY_SWITCH),
     (names::FIRST_EPOCH, BY_SWITCH),
@@ -127,8 +129,8 @@ fn each_file_that_a_node_writes_has_a_row_or_a_reason() {
     }
 }
 
-/// The name of the test that kills a process while it writes each of the node's files. The test runs itself as that child process, with the
-/// environment variable [`ORDER`] set.
+/// The name of the test that kills a child process while it writes one of the node's files. The test starts that child by running the test
+/// binary again with this name. The environment variable [`ORDER`] tells the child to act as the writer.
 const WRITER_TEST: &str =
     "testing::kills::each_file_has_its_latest_change_after_a_kill_and_is_whole_at_any_moment";
 
@@ -140,11 +142,12 @@ const ORDER: &str = "PHALANX_TEST_WRITER";
 /// prefix.
 const RETURNED: &str = "returned ";
 
-/// The highest sequence number that the child process in `kill_at_work` may write, if it is not killed first. It starts at 3, because an
-/// earlier child process has made writes 1 and 2.
+/// The number of the last write that the crash test's child process may make. The test numbers the writes to a file in sequence, and aims
+/// to kill the process before it gets this far.
 const LAST_CHANGE: u8 = 30;
 
-/// The test kills the child process that is still writing as soon as it sees the write with this sequence number.
+/// The `kill_at_work` test runs a child process that makes a numbered series of writes to a file. It kills the child once the write with
+/// this number has completed.
 const KILLED_AFTER: u8 = 12;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -172,11 +175,11 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// Kills a child process while it makes numbered writes to the file under test, `kept`. Starts from the file that `kill_after_two_changes`
-/// left behind.
+/// Tests that the file described by `kept` survives a kill during writing. A child process makes numbered writes to it, and is killed soon
+/// after write number `KILLED_AFTER`. Writes 1 and 2 must already be in the file.
 ///
-/// Then checks that the file holds the last write that returned, or the one after it. A store that writes in the background may be further
-/// behind, but must have reached write `KILLED_AFTER`.
+/// The file must then hold the last write that returned, or the one after it. A file that is written in the background may be further
+/// behind, but must have reached write number `KILLED_AFTER`.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {
@@ -193,8 +196,10 @@ fn kill_at_work(kept: &Kept, scene: &Scene) {
     );
 }
 
-/// Reads the file under test in a tight loop, until it holds the write with the last sequence number in `changes`. Each read sees what a
-/// kill at that moment would leave behind. So the number must never decrease, or be below the start of `changes`.
+/// Polls the file under test while another process writes increasing sequence numbers to it, until the file reaches the last number in
+/// `changes`. Panics if the number ever decreases, or is below the start of `changes`.
+///
+/// Each read shows what would be left if the writer were killed at that moment.
 fn watch_until(kept: &Kept, scene: &Scene, changes: RangeInclusive<u8>) {
     let limit = Instant::now() + TIMEOUT;
     let mut latest = *changes.start();

@@ -111,7 +111,7 @@ impl Sealed {
         }
     }
 
-    /// The content of the file.
+    /// Returns the encrypted bytes of the backup file.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }

@@ -41,13 +41,14 @@ pub struct Sources {
     pub keystores: Option<PathBuf>,
     /// The keystore passphrase, if `named_files` has no passphrase file. It is only used to check the keystores, and is not backed up.
     pub passphrase: Option<Passphrase>,
-    /// The flag and path of each of the [`NAMED_FILES`](super::content::NAMED_FILES) that the operator has configured.
+    /// Additional files that the node needs in order to start or sign, such as TLS keys, as pairs of flag name and path. Has an entry for
+    /// each flag in [`NAMED_FILES`](super::content::NAMED_FILES) that the operator has set.
     pub named_files: Vec<(&'static str, PathBuf)>,
 }
 
 /// A newly collected backup, with the details to report to the operator.
 pub struct Collected {
-    /// The backup.
+    /// The collected files and their manifest, not yet encrypted.
     pub backup: Backup,
     /// The node's zero-based operator index.
     pub operator: usize,
@@ -167,8 +168,10 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
 }
 
-/// Checks that no cluster change would make the backup incomplete. Fails if a change is about to create new key shares, or is moving key
-/// shares.
+/// Checks that no cluster change would make the backup incomplete. Fails if the node is still waiting for new key shares, or is in the
+/// middle of switching its files to a new cluster lock.
+///
+/// Also fails if the node has left the cluster, or if the slashing protection database does not fit the cluster lock.
 fn require_settled(
     sources: &Sources,
     lock: &Lock,
@@ -268,7 +271,8 @@ impl Files {
         self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
     }
 
-    /// Copies the files needed to switch to the next lock. The new keystores are returned instead of copied.
+    /// Adds to the backup the files of the next cluster lock, which a key ceremony has produced but the node has not switched to yet. Its
+    /// keystores are not added here, but returned for the caller to add.
     fn copy_next(
         &mut self,
         lock_rotation: &LockRotation,

@@ -14,12 +14,15 @@ pub(super) const FORMAT: u64 = 6;
 /// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
 const DROPPED: &str = ".dropped";
 
-/// The files of a pending cluster change that are stored next to the ceremony's output directory, rather than inside it. The ceremony's
-/// journal (its log for resuming after a restart) is not backed up, because the output supersedes it.
+/// Files to back up if a cluster change has finished its key ceremony, but the node has not switched to the new cluster lock yet. They are
+/// stored next to the directory that holds the new lock and keystores, rather than inside it.
+///
+/// The ceremony's journal (its log for resuming after a restart) is not backed up, because the ceremony's result supersedes it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
     [names::SUGGESTION, lock_rotation::PREVIOUS_LOCK, names::PEER_ADDRESSES];
 
-/// The files in the ceremony's output directory, other than keystores, that are needed to switch to the next lock.
+/// The files, other than keystores, to back up from the output directory of a cluster change's key ceremony. The node needs them to start
+/// using the new cluster lock.
 pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
 
 /// The name of the manifest, which is the first file in the archive.
@@ -28,13 +31,15 @@ pub(super) const MANIFEST: &str = "backup.json";
 /// The EIP-3076 file with the ledger's highest signed blocks and attestations. Nodes never import a file of this name automatically.
 pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 
-/// The flag for the path of the keystore passphrase file.
+/// The name, without the leading `--`, of the command-line flag that gives the path of the keystore passphrase file.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
 
-/// The flag for the path of the keymanager token file. Backups include this file from format 5 on.
+/// The name of the command-line option that gives the path of the keymanager API's token file. Backups include that file from backup format
+/// version 5 on.
 pub(super) const KEYMANAGER_TOKEN: &str = "switch-keymanager-token-file";
 
-/// The flags that point to additional files which the node needs in order to start or sign.
+/// The names of the command-line flags whose values are paths of passphrase, token or TLS files. The node needs those files in order to
+/// start or sign, so a backup includes each one that is configured.
 pub const NAMED_FILES: [&str; 8] = [
     KEYSTORES_PASSPHRASE,
     KEYMANAGER_TOKEN,
@@ -73,7 +78,8 @@ pub struct Manifest {
     pub(super) shares_verified: bool,
 }
 
-/// The serialized form of a [`slashing::Handover`]: the ledger's promise to stop signing with the current key shares after an epoch.
+/// The slashing protection database's commitment to stop signing with the current key shares after an epoch, so that new shares can take
+/// over. This is the serialised form of [`slashing::Handover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promise {
     /// The last epoch in which the backed-up key shares may sign, before new shares take over.
@@ -86,7 +92,10 @@ pub struct Promise {
 pub struct Backup {
     /// The backup's metadata.
     pub manifest: Manifest,
-    /// The file contents, keyed by path in the archive. Every path passes [`is_known`]. A restore may add a share bundle and its lock.
+    /// The file contents, keyed by path in the archive. Every path passes [`is_known`].
+    ///
+    /// During a restore, two files supplied by the operator may be added to this map: a newer cluster lock, and an encrypted copy of the
+    /// node's key shares for it.
     pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
 }
 
@@ -103,8 +112,8 @@ impl Backup {
         }
     }
 
-    /// Returns true if the backup was taken between a ceremony and the switch to its new lock, and so also has that lock and its key
-    /// shares.
+    /// Returns true if the backup was taken after a key ceremony had produced a new cluster lock, but before the node started to use that
+    /// lock. The backup then also contains the new lock and its key shares.
     pub fn has_next_lock(&self) -> bool {
         self.files.keys().any(|name| name.starts_with(names::NEXT))
     }

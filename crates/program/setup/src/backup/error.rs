@@ -14,9 +14,10 @@ pub enum Error {
     WrongPassphrase,
     /// The file has changed since it was written.
     Damaged(String),
-    /// The share bundle cannot be used to update this backup's key shares.
+    /// A share bundle cannot be created or used. A bundle is an encrypted copy of a node's current key shares, for a node that is restored
+    /// from an older backup.
     ShareBundle(Explanation),
-    /// The file exceeds a limit, or was written by a later release.
+    /// The backup file requires a higher scrypt work factor than is allowed, or has a format version that this release does not support.
     Unsupported(Explanation),
     /// A keystore or a password cannot be read.
     Keystores(#[from] custody::Error),

@@ -16,7 +16,7 @@ use super::error::Error;
 pub(super) struct Keystores {
     /// The keystores and their password files, by name.
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
-    /// How many of the wanted shares have no keystore.
+    /// How many of the key shares that should be backed up have no keystore in the directory.
     pub(super) missing: usize,
     /// Whether the passphrase is missing or wrong. If so, the backup includes the keystores that need the passphrase, but does not check
     /// them.

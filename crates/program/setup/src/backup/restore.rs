@@ -76,7 +76,8 @@ fn damaged(name: &str) -> Error {
     Error::Damaged(format!("{name} is missing or belongs to a different node"))
 }
 
-/// Returns the backup's next lock, if the backup has everything that this node needs to switch to it.
+/// Returns the cluster lock that was about to replace `lock` when the backup was made. Returns `None` if there is none, or if the backup is
+/// missing anything that this node needs to switch to it.
 fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock> {
     let beside = |name: &str| backup.file(&format!("{}/{name}", names::NEXT));
     let next = Lock::parse(backup.file(&in_result(names::LOCK))?).ok()?;
@@ -91,8 +92,10 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     if is_whole { Some(next) } else { None }
 }
 
-/// Creates the restored slashing protection database from `history`. The new database only contains the validators that the old one knew.
-/// For any other validator, the operator must still import a signing history or declare that it has never signed.
+/// Creates the restored slashing protection database from `history`, the backup's export of the old database.
+///
+/// Only validators that appear in `history` are registered. For any other validator, the operator must still import a signing history or
+/// declare that it has never signed.
 fn write_ledger(path: &Path, backup: &Backup, history: &Interchange) -> Result<(), store::Error> {
     let owner = Owner {
         genesis_validators_root: history.metadata.genesis_validators_root,

@@ -23,9 +23,10 @@ const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
 
 const TOO_MANY_VALIDATORS_FOR_ONE_BUNDLE: &str = "the cluster has too many validators for a share bundle";
 
-/// The plaintext of a share bundle. The type does not implement `Debug`, because it holds key shares.
+/// The plaintext of a share bundle, the encrypted copy of a node's current key shares that the node needs after a restore from an older
+/// backup. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
-    /// The node's shares, in the lock's order.
+    /// The node's key shares, one per validator, in the order in which the cluster lock lists the validators.
     pub shares: NodeShares,
     /// The network addresses of the lock's nodes, by their public keys.
     pub addresses: BTreeMap<String, Vec<String>>,
@@ -64,23 +65,28 @@ impl Content {
     }
 }
 
-/// A restored node that is looking for a share bundle, which is an encrypted copy of its newer key shares.
+/// The state of a node that was restored from a backup whose key shares may have been replaced since. It is used to check and decrypt a
+/// share bundle, an encrypted copy of the node's current key shares.
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
-    /// The position of the node's current lock in the cluster's sequence of locks.
+    /// Identifies the restored cluster lock, and orders it relative to the cluster's earlier and later locks. Adding validators or
+    /// replacing the key shares creates a new cluster lock.
     pub generation: Generation,
-    /// The last epoch in which the restored shares may sign. It comes from the proof that the cluster has replaced `lock`, so it is `None`
-    /// until the node has such a proof.
+    /// The last epoch in which the restored key shares may sign, if the cluster has replaced them since the backup. `None` until the node
+    /// has received proof of that replacement, which states the epoch.
     pub last_epoch: Option<Epoch>,
     /// The node's public identity key.
     pub node: NodePublicKey,
-    /// The secret recovery key from the node's backup.
+    /// The private key, stored in the node's backup, that decrypts share bundles (encrypted copies of the node's newer key shares).
     pub secret: &'a RecoverySecret,
 }
 
 impl Recovering<'_> {
-    /// Checks the bundle's label, and decrypts the bundle. Use [`Recovering::open`] to also check the shares against their cluster lock.
+    /// Decrypts `bundle`, an encrypted copy of key shares, with the key from the backup that this node was restored from. First checks in
+    /// the bundle's header that the shares belong to this node and are newer than the backup.
+    ///
+    /// Use [`Recovering::open`] to also check the shares against their cluster lock.
     ///
     /// # Errors
     /// [`Error::ShareBundle`]: the bundle belongs to another node, is outdated, or was not encrypted for this backup.
@@ -104,12 +110,14 @@ impl Recovering<'_> {
         ))
     }
 
-    /// Decrypts a share bundle, and checks that the shares belong to `new_lock`.
+    /// Decrypts `bundle`, an encrypted copy of this node's key shares, and checks the shares against their cluster lock, `new_lock`.
     ///
     /// # Errors
-    /// The errors of [`Recovering::decrypt`]. Also fails if the bundle was created for another lock, or if `new_lock` is invalid. The
-    /// validators in `new_lock` must match those in the restored lock, `self.lock`, although `new_lock` may add more at the end. The bundle
-    /// must hold exactly the key shares that `new_lock` lists for this node.
+    ///
+    /// - [`Recovering::decrypt`] fails.
+    /// - `new_lock` is invalid, or the bundle was created for another lock.
+    /// - The validators in `new_lock` differ from those in the backup's lock, `self.lock`. Extra validators at the end are allowed.
+    /// - The bundle does not hold exactly the key shares that `new_lock` lists for this node.
     pub fn open(&self, bundle: &ShareBundle, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(bundle)?;
         let generation = bundle.label().generation;
@@ -140,10 +148,11 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the slashing protection history to import before the restored node switches to `new_lock`. `bundle` is the encrypted copy of
-    /// the node's key shares for that lock.
+    /// Returns the slashing protection history to import before the restored node switches to the cluster lock `new_lock`. `bundle` is the
+    /// encrypted copy of the node's key shares for `new_lock`.
     ///
-    /// - If the shares are new and `bundle` states the old shares' last epoch, the history forbids signing up to and including that epoch.
+    /// - If those shares replace the ones in the backup, and `bundle` states the last epoch in which the replaced shares could sign, the
+    ///   history forbids signing in that epoch or earlier.
     /// - Otherwise, the history only states that the validators added by `new_lock` have never signed.
     ///
     /// The history omits what the node signed between the backup and the restore. The node requests that from its peers before it signs
@@ -182,11 +191,12 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a bundle of newer key shares and the matching cluster lock `new_lock`, then adds both to the files that will be restored.
-    /// When the restored node starts, it adopts the bundle and the lock as if a peer had sent them.
+    /// Checks `bundle`, an encrypted copy of key shares that are newer than this backup, against their cluster lock `new_lock`. Then adds
+    /// both to the files that will be restored. The restored node switches to them when it starts, without having to fetch them from a
+    /// peer.
     ///
     /// # Errors
-    /// The backup is damaged or has no recovery key, or [`Recovering::open`] rejects the bundle.
+    /// The backup is damaged or has no key for decrypting such bundles, or [`Recovering::open`] rejects the bundle.
     pub fn add_bundle(&mut self, bundle: &ShareBundle, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
         let secret_file = self

@@ -1,4 +1,5 @@
-//! Notifies operators who are already waiting in a ceremony that the cluster setup which led to it was aborted.
+//! Tells the other operators that the setup of a new cluster was aborted. This is for operators who have already confirmed the cluster
+//! configuration, and are waiting for the key ceremony to start.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

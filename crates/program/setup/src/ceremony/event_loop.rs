@@ -23,7 +23,7 @@ use crate::Error;
 /// Maximum number of events that are written to the journal in one batch.
 const BATCH: usize = 256;
 
-/// How long a peer may take before it is shown as missing.
+/// How long a key ceremony stage may go without progress before the operator is shown which peers it is waiting for.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a node that has finished waits for its peers to leave. They may be gone already.
@@ -40,7 +40,7 @@ pub(super) struct CeremonyLoop {
     host: Host,
     me: PeerIndex,
     names: OperatorNames,
-    /// How long to wait at one stage.
+    /// How long one stage of the key ceremony may wait for peers before this node gives up with an error.
     timeout: Duration,
     jobs: LocalJobs,
     invitations: UsedInvitations,
@@ -67,7 +67,11 @@ impl CeremonyLoop {
         }
     }
 
-    /// Runs until the ceremony is over.
+    /// Runs the key ceremony until it finishes or fails, and returns the new cluster lock if this node has one. `first` holds the
+    /// ceremony's initial outputs, which are carried out before any event is read.
+    ///
+    /// `stop` ends this node's run immediately. `called_off` aborts the ceremony because the cluster change was cancelled, unless this node
+    /// has already signed the new cluster lock.
     pub(super) async fn run(
         &mut self,
         ceremony: &mut JournaledCeremony,
@@ -197,10 +201,10 @@ impl CeremonyLoop {
     }
 }
 
-/// In the ceremony's last stage, returns the peers that have not left yet. In any other stage, returns an empty list.
+/// In the key ceremony's last stage, returns the peers that have not left yet. In any other stage, returns an empty list.
 ///
 /// In the last stage this node has finished, but stays connected because these peers may not have received its final message yet. The
-/// caller stops waiting for them after a timeout, because they may have left while this node was restarting.
+/// caller waits only until a timeout, because this node does not notice a peer that left while this node was down.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

@@ -1,8 +1,8 @@
-//! Carries updated fee recipients and gas limits over to the directory that a cluster change writes.
+//! Preserves updated fee recipients and gas limits when a key ceremony changes the cluster, by writing them next to the new cluster lock.
 //!
-//! The new lock repeats the old lock's registrations, so the original fee recipients would otherwise apply again. Each node asks its peers
-//! for their registrations, and keeps the newest one that it or any peer has. So an update survives if at least one responding operator has
-//! it, whatever the others send.
+//! The new cluster lock repeats the old one's builder registrations, so the original values would otherwise apply again. Each node asks its
+//! peers for their updated registrations, and keeps the newest valid one for each validator. So an update survives if at least one
+//! responding operator has it, even if others send outdated or invalid ones.
 
 use std::path::PathBuf;
 
@@ -26,10 +26,12 @@ pub struct FeeFiles {
     pub data: DataDirectory,
 }
 
-/// Carries fee recipient overrides through one ceremony. Does nothing for a new cluster.
+/// Collects the builder registrations that have changed fee recipients or gas limits, so that they still apply with the cluster lock that a
+/// key ceremony produces. Does nothing for a new cluster.
 pub(super) struct FeeHandover {
     running: Option<(Lock, FeeFiles)>,
-    /// The valid registrations in the operator's overrides file when the ceremony started.
+    /// The valid builder registrations in this node's `--overrides-file` when the key ceremony started. They hold the fee recipient and gas
+    /// limit changes made since the cluster lock was created.
     at_start: Vec<SignedValidatorRegistration>,
     /// The reasons why the new cluster directory may be missing a fee recipient change that should have been carried over from the old
     /// cluster.
@@ -37,8 +39,10 @@ pub(super) struct FeeHandover {
 }
 
 impl FeeHandover {
-    /// Reads the operator's file of fee recipient overrides. This happens first, so that a corrupt file fails the ceremony before it sets
-    /// the old key shares to expire.
+    /// Reads the operator's file of fee recipient overrides.
+    ///
+    /// This is called at the start of the key ceremony. A corrupt file then fails the ceremony early, before it has set a last epoch in
+    /// which the old key shares may sign.
     pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
         let running = lock.cloned().zip(files.cloned());
         let at_start = match &running {
@@ -53,7 +57,8 @@ impl FeeHandover {
         fees::newest(self.at_start.iter().copied()).into_values().collect()
     }
 
-    /// Fetches the peers' registrations, without verifying them.
+    /// Fetches from each peer the builder registrations that override those in the cluster lock. They are not verified until they are
+    /// passed to `files`.
     pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let send = |peer| async move {
@@ -63,7 +68,9 @@ impl FeeHandover {
         self.on_response(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(send)).await)
     }
 
-    /// Merges the peers' responses, and records a warning about any peer that did not respond.
+    /// Returns the builder registrations from all peers in one list, without verifying or deduplicating them. `responses` pairs each peer's
+    /// name with the registrations that it sent, or `None` if it did not respond. Records a warning that names the peers that did not
+    /// respond.
     fn on_response(
         &self,
         responses: Vec<(String, Option<Vec<SignedValidatorRegistration>>)>,
@@ -79,15 +86,16 @@ impl FeeHandover {
         responses.into_iter().filter_map(|(_, response)| response).flatten().collect()
     }
 
-    /// Records why the registrations carried over to the new cluster's files may lack a recent fee recipient change. The reason is later
-    /// shown as a warning. Does nothing unless the ceremony changes an existing cluster.
+    /// Records a warning that the key ceremony's output may be missing a recent fee recipient change. `why` gives the cause, such as a peer
+    /// that did not respond. Does nothing for a new cluster.
     pub(super) fn doubt(&self, why: String) {
         if self.running.is_some() {
             self.doubts.lock().push(why);
         }
     }
 
-    /// Returns the warnings for the operator, each with a suggested fix.
+    /// Returns warnings for the operator that the directory written by the cluster change may have outdated fee recipients. Each gives the
+    /// cause and a suggested fix.
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |why: &String| {
             format!(
@@ -98,11 +106,11 @@ impl FeeHandover {
         self.doubts.lock().iter().map(warning).collect()
     }
 
-    /// Returns two files for the output directory: the registrations that override the lock's, and the previous fee recipients. Returns no
-    /// files if there are no overrides.
+    /// Returns the two files that carry fee recipient changes over to the new cluster lock's directory. One has the builder registrations
+    /// that make the changes, and the other has the earlier fee recipients. Returns no files if nothing overrides the lock's registrations.
     ///
-    /// Merges `of_peers`, the peers' registrations, with the operator's overrides file. That file is reread, because it may have changed
-    /// during the ceremony. A corrupt file is only a warning here, because it must not prevent storing the new shares.
+    /// Merges the peers' registrations, `of_peers`, with those in this node's `--overrides-file`. That file is reread, because it may have
+    /// changed during the key ceremony. A corrupt file is only a warning here, because it must not prevent storing the new key shares.
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
         let own = fees::read(&files.overrides_file).unwrap_or_else(|error| {

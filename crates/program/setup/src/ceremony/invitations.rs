@@ -22,7 +22,8 @@ pub(super) struct UsedInvitations {
 }
 
 impl UsedInvitations {
-    /// Configures `host` to report rejected connections, so that they can be matched against `invitations`.
+    /// Configures `host` to report rejected connections, to detect a leaked invitation. `invitations` holds the public key of each
+    /// invitation that an operator has already used to join. A new connection with one of these keys means that someone else has a copy.
     pub(super) fn watch(
         invitations: &BTreeMap<PeerIndex, NodePublicKey>,
         host: &mut HostConfig,

@@ -52,7 +52,7 @@ impl JournalEntry {
         })
     }
 
-    /// Decodes a journal entry. Returns `None` if it is corrupt.
+    /// Decodes one entry of the key ceremony's journal, the write-ahead log of its inputs. Returns `None` if the entry is corrupt.
     pub(super) fn decode(entry: &[u8]) -> Option<JournalEntry> {
         match entry {
             b"s" => return Some(JournalEntry::Stored),

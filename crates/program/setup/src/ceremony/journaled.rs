@@ -15,19 +15,22 @@ use wire::ceremony::{Channel, Codec, IncomingMessage};
 use super::journal_entry::JournalEntry;
 use crate::Error;
 
-/// The base quota of frame bytes that a peer may add to the journal. `QUOTA_FOR_EACH` is added for each (validator, operator) pair. A
-/// ceremony needs about a kilobyte per pair, and peers resend everything after a lost connection.
+/// The base limit on the total size of the key ceremony messages from one peer, in bytes. These messages are all logged to disk.
+///
+/// `QUOTA_FOR_EACH` is added for each (validator, operator) pair. A ceremony needs about a kilobyte per pair, and peers resend everything
+/// after a lost connection.
 const MIN_QUOTA: usize = 64 << 20;
 const QUOTA_FOR_EACH: usize = 64 << 10;
 
 pub(super) struct JournaledCeremony {
     ceremony: KeyCeremony,
     codec: Codec,
-    /// Bytes of frames received from each peer.
+    /// The total size in bytes of the messages received from each peer, which is checked against `quota`.
     received: BTreeMap<PeerIndex, usize>,
-    /// Maximum frame bytes accepted from each peer.
+    /// The limit on the total size of all key ceremony messages from one peer, in bytes.
     quota: usize,
-    /// Digests of the frames in the journal. Peers send all frames again after a lost connection.
+    /// The hashes of the peer messages that are already logged to disk. They prevent duplicates in the log when a peer reconnects and
+    /// resends all its messages.
     known: BTreeSet<[u8; 32]>,
 }
 
@@ -93,17 +96,18 @@ impl JournaledCeremony {
         Ok(outputs)
     }
 
-    /// Returns true if `entry` is a peer's message (a frame) that the journal already has. Otherwise remembers the frame's digest. A
-    /// duplicate may trigger a reply, but gives the ceremony no new information.
+    /// Returns true if `entry` is a peer's message that is already logged to disk. Remembers the hash of a new message. A duplicate may
+    /// trigger a reply, but gives the key ceremony no new information.
     ///
-    /// Always returns false for `ShareKeys` frames: a departing operator sends the same frame once per validator, and the ceremony counts
-    /// them.
+    /// Always returns false for `ShareKeys` messages, because their repeats matter: a departing operator sends an identical one for each
+    /// validator, and the ceremony counts them.
     fn is_repeated(&mut self, entry: &JournalEntry) -> bool {
         let JournalEntry::Frame(frame) = entry else { return false };
         frame.channel != Channel::ShareKeys && !self.known.insert(digest(frame))
     }
 
-    /// Adds a frame's size to its sender's total. Returns the sender if it has exceeded its quota.
+    /// If `entry` is a key ceremony message from a peer, adds its size to the total bytes received from that peer. Returns the peer if its
+    /// total now exceeds the per-peer limit, `self.quota`.
     fn count(&mut self, entry: &JournalEntry) -> Option<PeerIndex> {
         let JournalEntry::Frame(frame) = entry else { return None };
         let received = self.received.entry(frame.from).or_default();
@@ -147,10 +151,10 @@ impl JournaledCeremony {
         self.ceremony.has_signed()
     }
 
-    /// Whether the journal can be deleted. True before this node has signed the lock, and once the ceremony has reached its last stage.
+    /// Whether the journal, from which a restarted node resumes the key ceremony, can be deleted.
     ///
-    /// In between, another operator may already have its key shares, and depends on this node completing the ceremony too. The node needs
-    /// the journal to resume after a restart.
+    /// False only from when this node signs the new cluster lock until the ceremony reaches its last stage. In that period, another
+    /// operator may already have finished, and depends on this node finishing too.
     pub(super) fn can_delete_journal(&self) -> bool {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }

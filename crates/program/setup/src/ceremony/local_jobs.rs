@@ -32,13 +32,14 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether to abort the ceremony if the old key shares would expire in [`SPARE_EPOCHS`] or fewer epochs. True if the ceremony runs
-    /// inside a running node. Operators need that time to move the new keystores to their signers, or to cancel the expiry.
+    /// Whether to abort the key ceremony if the old key shares would expire within [`SPARE_EPOCHS`] epochs. Operators need that time to
+    /// move the new keystores to their signers, or to cancel the expiry. True if the ceremony runs inside a running node.
     needs_notice: bool,
-    /// The running jobs. A job may return an entry to feed back into the ceremony.
+    /// The running tasks that store the key ceremony's result or send commands to the slashing protection database. A task may return its
+    /// outcome as a journal entry, which becomes the ceremony's next input.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,
-    /// Resolves when the last command to the slashing protection database is done. Commands must run in order: one sets the last epoch in
-    /// which the old key shares may sign, and a later one may remove it.
+    /// Resolves when the most recently queued command to the slashing protection database is done. The next command waits for this, because
+    /// order matters: one command sets an expiry epoch for the old key shares, and a later one may cancel it.
     ledger_is_free: Option<oneshot::Receiver<()>>,
 }
 
@@ -59,7 +60,8 @@ impl LocalJobs {
         }
     }
 
-    /// Starts the job that `output` requests. Ignores outputs that are meant for the network.
+    /// Starts a background task if `output`, an action requested by the key ceremony, is local I/O: storing the new keys, or a command to
+    /// the slashing protection database. Ignores all other outputs, such as network messages.
     pub(super) fn start(&mut self, output: &Output, ceremony: &JournaledCeremony) {
         match output {
             Output::Store(made) => {
@@ -106,7 +108,8 @@ impl LocalJobs {
         }
     }
 
-    /// Sends a command to the ledger of the old shares, after all earlier commands.
+    /// Runs `command` against the slashing protection database that the node uses with its existing key shares. The command runs in the
+    /// background, after all earlier ones have finished.
     fn control_ledger<Done>(&mut self, command: impl FnOnce(LedgerControl) -> Done + Send + 'static)
     where
         Done: Future<Output = Result<Option<JournalEntry>, Error>> + Send,
@@ -125,7 +128,8 @@ impl LocalJobs {
         });
     }
 
-    /// Waits for the next result. Never resolves if no job is running.
+    /// Waits until a background task, such as storing the new keys, returns an input for the key ceremony or fails. Never resolves if no
+    /// such task is running.
     pub(super) async fn next(&mut self) -> Result<JournalEntry, Error> {
         while let Some(done) = self.running.join_next().await {
             if let Some(entry) = flatten(done)? {
@@ -156,10 +160,10 @@ fn require_ledger(ledger: Option<LedgerControl>) -> Result<LedgerControl, Error>
     ledger.ok_or_else(|| Error::Ceremony { why: why.to_owned() })
 }
 
-/// Records `last_old_epoch` in the slashing protection database again, so that the old key shares cannot sign after that epoch. Call this
-/// before storing the new shares.
+/// Makes sure that the slashing protection database stops the old key shares from signing after `last_old_epoch`. Call this before storing
+/// the new shares.
 ///
-/// The ceremony has recorded the epoch before, but possibly days ago, and the operator may have removed it since.
+/// The key ceremony has already set this limit, but possibly days ago, and the operator may have cancelled it since. So it is set again.
 async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Result<(), Error> {
     let (Some(ledger), Some(last)) = (&options.ledger, last_old_epoch) else { return Ok(()) };
     ledger.promise_handover(last).await?.map_err(|signed| Error::Ceremony {
@@ -170,8 +174,10 @@ async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Re
     })
 }
 
-/// Completes the ceremony with another operator's lock, and returns it. An operator that leaves the cluster has no share in the
-/// lock and gets `None`.
+/// Completes a key ceremony that other operators finished without this node, using the cluster lock that one of them supplied
+/// (`--finished-lock-file`). Checks `lock`, stores it with this node's new key shares, and returns it.
+///
+/// An operator that is leaving the cluster has no new shares, and gets `None`.
 pub(super) async fn finish_with(
     lock: &Lock,
     ceremony: &mut JournaledCeremony,

@@ -20,8 +20,10 @@ use crate::gloas::test_beacon_node;
 /// The number of requests used to measure latency.
 const REQUESTS: u32 = 5;
 
-/// The longest wait before rechecking an optimistic beacon node: half a mainnet slot. The cap is needed because the beacon node itself
-/// reports the slot length.
+/// The longest wait before asking a beacon node again whether it is still optimistic. Under Gloas, a healthy one may be optimistic for a
+/// moment in each slot.
+///
+/// The wait is half a slot, using the slot length that the beacon node reports. This cap keeps a wrong slot length from stalling the check.
 const LONGEST_OPTIMISTIC_WAIT: Duration = Duration::from_secs(6);
 
 /// Probes all configured beacon nodes. Also returns a client for each one that reported its chain spec.
@@ -60,10 +62,10 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
     (probed, clients)
 }
 
-/// Gives each endpoint the name that the running node uses for it.
+/// Gives each beacon node endpoint the display name that the running node uses for it.
 ///
-/// Names omit the URL's path, which may be secret. URLs that differ only in their path get distinct names only if they are named together.
-/// So the names come from a `Client` built from `all`, the configuration with every endpoint.
+/// A name omits the URL's path, which may be secret. Two endpoints that differ only in their path therefore get distinct names only if they
+/// are named together. That is why this needs `all`, the configuration with every endpoint.
 fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     let Ok(client) = Client::new(all, &mut Registry::default()) else { return };
     for (endpoint, name) in endpoints.iter_mut().zip(client.endpoints()) {

@@ -21,7 +21,8 @@ pub(super) fn probe(ledger: &Path) -> Machine {
     }
 }
 
-/// Probes the machine, including the disk on which the parent directories of `ledger` would be created.
+/// Checks the clock, the proxy settings and the disk of a machine that has not joined a cluster yet. `ledger` is the future path of the
+/// slashing protection database. Its directory may not exist yet, so the disk is tested in the nearest ancestor that does.
 pub(super) fn probe_before_joining(ledger: &Path) -> Machine {
     let missing = ledger.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists());
     probe(missing.last().unwrap_or(ledger))

@@ -52,9 +52,11 @@ pub(super) async fn probe(
     probed
 }
 
-/// Returns true if a node has run in this directory and is not running now. It looks for files that only a node writes, because commands
-/// can create the ledger before the first start. If the ledger is in use, the node is running with another monitoring address or in another
-/// container.
+/// Returns true if a node has run in this directory and is not running now.
+///
+/// An earlier run is detected by files that only a node writes. The slashing protection database is not one of them, because commands can
+/// create it before the first start. The node counts as running if a process has that database open, even if the node did not respond to
+/// this check.
 fn has_stopped(data: &DataDirectory) -> bool {
     let has_run = [names::PEER_WATERMARKS, names::EARNINGS].iter().any(|name| data.path(name).exists());
     has_run && !custody::SqliteStore::is_in_use(data.ledger())

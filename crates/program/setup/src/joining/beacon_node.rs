@@ -33,7 +33,7 @@ pub struct BeaconNodes {
 }
 
 impl BeaconNodes {
-    /// Queries all beacon nodes, as the running node would.
+    /// Asks each configured beacon node for its genesis and sync status, and the first one for this machine's public IP address.
     ///
     /// # Errors
     /// An address or a header is invalid.
@@ -84,11 +84,11 @@ impl BeaconNodes {
     }
 }
 
-/// Returns the public IP address in the beacon node's ENR, as a guess at this machine's address. Returns `None` if this machine is behind a
-/// VPN, whose purpose may be to hide that address.
+/// Returns the public IP address in the beacon node's ENR, as a guess at this machine's address. Returns `None` if this machine uses a VPN,
+/// because the ENR may reveal the address that the VPN is meant to hide.
 ///
-/// The request omits the configured headers, and so fails on a beacon node that needs them. Such a beacon node is rarely on this machine,
-/// so its address would be the wrong one.
+/// The request omits any custom HTTP headers configured for the beacon node. A beacon node that requires them gives `None`, which is
+/// acceptable because it is rarely on this machine.
 pub async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
     // The beacon node may run outside this machine's VPN, and then knows the very address that the VPN hides.
     if net::is_tunnelled() {

@@ -34,7 +34,7 @@ struct Saved {
     params: ClusterParams,
     /// How long an invitation is valid, in seconds.
     valid_for: u32,
-    /// The invitees, starting at operator index 1.
+    /// The invited operators, in order. The first has operator index 1, because the cluster's creator is operator 0.
     #[serde(rename = "others")]
     invitees: Vec<InvitedOperator>,
     /// This node's ENR, addresses and nickname, as sent to the other operators. Set once all have joined.
@@ -50,7 +50,7 @@ struct Saved {
     informed: BTreeSet<u8>,
 }
 
-/// An invited operator.
+/// The cluster creator's record of one invitation to the new cluster, and of the operator's node that has used it, if any.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct InvitedOperator {
     /// The invitation's secret, in hex.
@@ -61,7 +61,8 @@ struct InvitedOperator {
 }
 
 impl Creator {
-    /// Loads the creator's saved state from `directory`. Returns `None` if there is none.
+    /// Loads the saved setup progress of the creator, the operator who starts a new cluster and invites the others. Returns `None` if
+    /// `directory` has none.
     ///
     /// # Errors
     /// The saved files cannot be read.
@@ -105,7 +106,7 @@ impl Creator {
         self.saved.invitees.iter().any(|invitee| invitee.member.is_some())
     }
 
-    /// The node's key.
+    /// Returns this node's private identity key, which identifies it to its peers.
     pub fn key(&self) -> &NodeKey {
         &self.key
     }
@@ -223,7 +224,8 @@ impl Creator {
         free.map(invitation).collect()
     }
 
-    /// The definition and all nodes, if all have joined.
+    /// Builds the cluster definition, and returns it with every node's ENR, addresses and nickname, in operator order. Returns `None` until
+    /// all invited operators have joined.
     fn definition(&self) -> Result<Option<(Definition, Vec<Member>)>, Error> {
         let others = self.saved.invitees.iter().map(|invitee| invitee.member.clone());
         let Some(members) = std::iter::once(self.saved.me.clone()).chain(others).collect::<Option<Vec<_>>>()

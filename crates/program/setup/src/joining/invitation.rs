@@ -23,16 +23,18 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// How many leading characters all invitations from one node share, not counting the prefix. They differ within their first
-/// `DISTINCT_LETTERS` characters, counted the same way.
+/// How many characters after the `PHALANX1` prefix are the same in all invitations from one node. Two such invitations differ somewhere in
+/// the next few characters, up to position `DISTINCT_LETTERS`.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 
 /// Maximum number of addresses, and of relays, in an invitation.
 const MAX_PLACES: usize = 8;
 
-/// The operator index that marks an invitation to a running cluster. No invitation to a new cluster has this index, because it is the
-/// creator's. So releases that only support new clusters reject such an invitation.
+/// The value of an invitation's operator index that means "join a running cluster".
+///
+/// In an invitation to a new cluster, the index is the invited operator's position. That is never 0, because operator 0 sends the
+/// invitations. So older releases, which only support new clusters, reject this value as invalid.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
 /// The random secret in an invitation.
@@ -104,7 +106,7 @@ impl Explain for InvitationError {
 }
 
 impl Invitation {
-    /// The prefix of every invitation.
+    /// The text with which every encoded invitation to join a cluster begins.
     pub const PREFIX: &str = PREFIX;
 
     /// Finds the invitation in the contents of a file or other input, regardless of which system's text encoding it has.

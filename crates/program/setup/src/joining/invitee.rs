@@ -109,11 +109,14 @@ impl Invitee {
         Ok(invitee)
     }
 
-    /// Switches to another invitation. The saved progress is kept if the new invitation differs only in the creator's addresses.
+    /// Switches to another invitation. If it differs from the current one only in the addresses of the cluster's creator, the saved
+    /// progress is kept. Otherwise joining starts afresh.
     ///
     /// # Errors
-    /// Fails if this operator has confirmed the same cluster with a different invitation, if a ceremony has left a journal, which may hold
-    /// keys, or if the directory cannot be written.
+    ///
+    /// - Joining would start afresh, but this operator has already confirmed the cluster that the new invitation is for.
+    /// - Joining would start afresh, but an earlier key ceremony has left its journal file, which may hold key shares.
+    /// - The directory cannot be written.
     pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
         let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.params_hash);
         if identity(&invitation) != identity(&self.invitation) {
@@ -141,12 +144,12 @@ impl Invitee {
         self.save()
     }
 
-    /// The invitation.
+    /// Returns the invitation that this operator received from the cluster's creator.
     pub fn invitation(&self) -> &Invitation {
         &self.invitation
     }
 
-    /// The node's key.
+    /// Returns this node's own private identity key, not the temporary key derived from the invitation.
     pub fn key(&self) -> &NodeKey {
         &self.key
     }
@@ -156,7 +159,8 @@ impl Invitee {
         self.saved.is_accepted
     }
 
-    /// Returns true if the others are relying on this node, because it has joined and has not declined.
+    /// Returns true if this node has joined the setup of a new cluster and has not rejected its configuration. The other operators then
+    /// need it in order to finish the setup.
     pub fn is_member(&self) -> bool {
         self.saved.params.is_some() && self.saved.rejection.is_none()
     }
@@ -223,7 +227,7 @@ impl Invitee {
         self.agreement(connection)
     }
 
-    /// Returns the definition that this operator is prompted to confirm.
+    /// Returns the cluster definition that this operator is prompted to confirm, with the peer addresses and relays for the key ceremony.
     ///
     /// # Errors
     /// Not all operators have joined.
@@ -293,10 +297,11 @@ struct Joining<'a> {
     /// Whether the cluster parameters were received and passed the local checks, such as that the beacon node is on the same network. The
     /// node does not join before that.
     has_seen_params: bool,
-    /// When this node stops waiting, in Unix seconds.
+    /// When this node stops waiting for the remaining operators to join, in Unix seconds.
     until: u64,
     has_shown_until: bool,
-    /// The operators that were last shown as missing.
+    /// The operators who had not joined yet, according to the latest progress message shown to the user. `None` before the first such
+    /// message.
     missing: Option<Vec<OperatorName>>,
     /// When the creator's node last responded.
     last_response: Instant,
@@ -312,7 +317,8 @@ enum End {
     /// The creator's node sent cluster parameters or a node list that differ from the invitation or from its earlier responses. This aborts
     /// setup for everyone.
     Differs(String),
-    /// Setup failed, and the other operators need no notification. Either the failure concerns only this node, or they already know of it.
+    /// This node failed to join the new cluster. Unlike the other variants, this is not reported to the cluster's creator: either the
+    /// failure concerns only this node, or the other operators already know of it.
     Failed(Error),
 }
 

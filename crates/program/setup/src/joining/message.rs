@@ -34,7 +34,8 @@ pub fn is_usable_address(address: &str) -> bool {
 }
 
 impl Member {
-    /// Parses the node record, drops unusable addresses, and applies the length limits.
+    /// Returns this member with sanitised fields, together with its parsed node record (ENR). Drops unusable addresses, keeps at most
+    /// `MAX_ADDRESSES` of the rest, and cuts the nickname to `MAX_NICKNAME` characters. Fails if the ENR is invalid.
     pub(super) fn read(mut self) -> Result<(Member, Enr), String> {
         let record: Enr =
             self.record.parse().map_err(|error| format!("invalid node record (ENR): {error}"))?;
@@ -45,7 +46,7 @@ impl Member {
     }
 }
 
-/// The request of an invited node.
+/// An invited node's request to the node that is creating a new cluster. It asks for the cluster parameters, asks to join, or declines.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) member: Member,
@@ -66,19 +67,21 @@ impl Request {
     }
 }
 
-/// The creator's response to an invitee's request.
+/// The response to an invited node's `Request`, sent by the node that is creating the new cluster. It reports the current state of setup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Response {
-    /// The cluster parameters, if the invitee requested them.
+    /// The proposed `ClusterParams`, such as the threshold and the number of validators, as JSON. `None` if the requesting node already has
+    /// them.
     #[serde(rename = "terms")]
     pub(super) params: Option<String>,
-    /// The nodes that have joined, by position.
+    /// The new cluster's nodes, by operator index. An entry is `None` if that operator has not joined yet.
     pub(super) members: Vec<Option<Member>>,
     /// The reason why setup was aborted for all operators, if it was.
     pub(super) stopped: Option<String>,
     /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// How many more seconds the creator's node will wait for the missing operators.
+    /// The seconds until the first of the unused invitations expires, at which point setup stops waiting for operators to join. `None` if
+    /// all have joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) expires_in: Option<u32>,
 }

@@ -19,7 +19,7 @@ pub struct ClusterParams {
     pub id: Root,
     /// When the parameters were created, in Unix seconds.
     pub created: u64,
-    /// The chain.
+    /// The Ethereum network on which the cluster will run, in enough detail for a node that does not know it by name.
     pub network: ChainParams,
     /// The number of nodes.
     pub nodes: u8,
@@ -86,7 +86,7 @@ impl ClusterParams {
         self.definition(&enrs).map(|_| ())
     }
 
-    /// Each validator's addresses, or a single entry if all validators share them.
+    /// Returns each validator's withdrawal address and fee recipient, or a single entry if all validators share them.
     pub fn addresses(&self) -> Vec<cluster::ValidatorAddresses> {
         let entries = self.withdrawal_addresses.len().max(self.fee_recipient_addresses.len());
         let pairs = self.withdrawal_addresses.iter().cycle().zip(self.fee_recipient_addresses.iter().cycle());
@@ -178,7 +178,8 @@ const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;
 
-/// The scrypt cost parameter for the verification code. Computing one code takes 128 MiB and a third of a second.
+/// The scrypt cost parameter (log₂ N) for the verification code, which operators compare to check that they all have the same cluster
+/// definition. Computing one code takes 128 MiB and a third of a second.
 const LOG_N: u8 = 17;
 
 /// Returns the verification code for a definition: 25 digits, or 83 bits.

@@ -27,7 +27,8 @@ fn lasting_address(connection: &Connection, addresses: &[String]) -> Option<Sock
     candidates.iter().find_map(|address| address.parse().ok())
 }
 
-/// Returns the notice that the operator sees before the node shares its addresses, or `None` if no other machine can use them.
+/// Returns a message that tells this node's operator which network addresses will be shared with the other operators. Returns `None` if no
+/// other machine can use those addresses.
 pub fn publication(connection: &Connection) -> Option<String> {
     publication_of(connection, &addresses(connection, &interfaces()))
 }
@@ -49,8 +50,8 @@ fn publication_of(connection: &Connection, addresses: &[String]) -> Option<Strin
     Some(text)
 }
 
-/// Returns advice for the creator if the addresses in the invitations may be unreachable. This machine cannot detect whether a port is
-/// forwarded.
+/// Returns advice for the operator who creates a cluster, if the invited operators may be unable to reach this node, for example because it
+/// is behind a router. This is only a guess, because this machine cannot test whether its port is reachable from outside.
 pub(super) fn advice(connection: &Connection) -> Option<String> {
     advice_with(connection, &interfaces())
 }

@@ -36,7 +36,8 @@ pub(super) fn save<T: Serialize>(path: &Path, value: &T) -> Result<(), Error> {
     Ok(directory::replace_file(path, &json, PRIVATE)?)
 }
 
-/// Removes a file, so that the next run starts over.
+/// Deletes the file at `path`, such as saved cluster setup progress or a pending invitation, so that the next run starts from the
+/// beginning.
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
     Ok(directory::remove_durably(path)?)
 }

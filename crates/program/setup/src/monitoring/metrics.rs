@@ -66,7 +66,7 @@ fn values_by_peer<'a>(page: &'a str, metric: &'a str) -> BTreeMap<&'a str, f64> 
     series(page, metric).filter_map(|series| Some((series.peer?, series.value))).collect()
 }
 
-/// The peers for which a gauge is set.
+/// Returns the names of the peers for which the metric `gauge` is greater than zero in `page`, the text of a node's Prometheus metrics.
 fn flagged_peers(page: &str, gauge: &str) -> Vec<String> {
     let flagged = series(page, gauge).filter(|series| series.value > 0.0);
     flagged.filter_map(|series| series.peer).map(str::to_owned).collect()

@@ -1,5 +1,5 @@
-//! Warnings about a suggestion that depend on more than the lock: on other suggestions, the node's files, or the chain. They can change
-//! while the suggestion is pending.
+//! Warnings for an operator who is asked to approve a suggested cluster change. These warnings depend on more than the cluster lock: on
+//! other suggested changes, the node's files, or the chain. So they can change while the approval is pending.
 //!
 //! `phalanx approve` and the dashboard both use this module, because an operator without shell access decides from the dashboard alone.
 
@@ -89,7 +89,10 @@ fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) 
     warnings
 }
 
-/// Lists the exits that this operator has signed, and says whether its new key shares will sign them too.
+/// Returns a warning that lists the incomplete voluntary exits that this operator has signed, or `None` if there are none. It is shown
+/// before a change that replaces the key shares with which they were signed.
+///
+/// `are_carried` says whether the node will sign these exits again with its new shares, or delete them.
 fn pending_exits(mut exits: Vec<(GroupKey, SignedVoluntaryExit)>, are_carried: bool) -> Option<String> {
     if exits.is_empty() {
         return None;
@@ -125,7 +128,8 @@ pub fn blocked_exits<'a>(
     exits.iter().filter_map(warning).collect()
 }
 
-/// Warns that approving also signs the exits that the chain does not accept yet. Shown after the warnings from [`blocked_exits`].
+/// A warning for an operator who is asked to approve voluntary exits: the approval also signs those that the chain does not accept yet.
+/// Shown after the warnings from [`blocked_exits`].
 pub const BLOCKED_EXITS_ARE_SIGNED: &str = "your approval also signs these exits, and the nodes will publish each one as soon as the chain accepts it";
 
 /// Finds the first registration in `messages` that cannot take effect: it differs from the validator's current registration, but its
@@ -148,15 +152,13 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
     ))
 }
 
-/// Returns a warning if a registration in `messages` changes the gas limit and also reverts the fee recipient to an earlier one. The author
-/// may have meant to change only the gas limit.
+/// Returns a warning if a suggested builder registration in `messages` changes the gas limit and also reverts the fee recipient to an
+/// earlier one. The author may have meant to change only the gas limit.
 ///
-/// - `present` has the current registrations.
-/// - `lock` and `paid` supply the earlier fee recipients: the original ones, and those that were recently replaced.
-/// - `paid_instead` has the fee recipients that the node actually uses, where they differ from `present`.
+/// A validator's current fee recipient is the one in `paid_instead`, if any, and otherwise the one in its current registration in
+/// `present`. Earlier fee recipients come from `lock` and from `paid`, the node's record of recently used addresses.
 ///
-/// A fee change can mark itself as affecting only the gas limit, in its `fee_recipients_as_of` field. This check ignores that field,
-/// because earlier releases do not write it and no signature covers it.
+/// The check does not rely on the change's own claim to affect only the gas limit. That claim is unsigned, and earlier releases omit it.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

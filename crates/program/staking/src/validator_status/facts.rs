@@ -19,7 +19,7 @@ const FINALITY_LAG: u64 = 4;
 /// it.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    /// The current Unix time.
+    /// The current Unix time, in seconds.
     pub now: u64,
     /// The validators that are on the chain.
     pub validators: BTreeMap<GroupKey, Validator>,
@@ -52,14 +52,16 @@ pub(super) struct Paid {
     /// The validator's balance in Gwei when the chain's deposit queue was read. The growth since then shows which of the queued deposits
     /// have been credited, without reading the queue again.
     pub(super) balance: u64,
-    /// The withdrawal credentials that the validator will have, if it is not on chain yet.
+    /// The withdrawal credentials from the validator's first valid queued deposit. `None` if the validator is already on chain, or has no
+    /// such deposit.
     pub(super) credentials: Option<Hash32>,
     /// Each deposit's amount, with the first epoch in which the balance is expected to include it.
     pub(super) amounts: Vec<(u64, Epoch)>,
 }
 
 impl Facts {
-    /// The facts at this Unix time, before any queue is read.
+    /// Creates a snapshot of the chain at `now`, in Unix seconds, that only knows `validators`. The chain's queues of pending deposits,
+    /// withdrawals and consolidations have not been read yet.
     pub fn new(spec: Spec, validators: BTreeMap<GroupKey, Validator>, now: u64) -> Facts {
         Facts {
             now,
@@ -107,7 +109,8 @@ impl Facts {
         Some(self.rules.churn(self.active?.saturating_mul(FULL_DEPOSIT), self.epoch()))
     }
 
-    /// Returns the sum of a validator's pending partial withdrawals, and the epoch of the last one.
+    /// Returns the total Gwei in a validator's pending partial withdrawals, and the epoch from which all of them are withdrawable. Returns
+    /// `None` if none is known.
     pub(super) fn withdrawing(&self, index: ValidatorIndex) -> Option<(u64, Epoch)> {
         let own = || self.withdrawals.iter().flatten().filter(|pending| pending.validator_index == index);
         let last = own().map(|pending| pending.withdrawable_epoch).max()?;

@@ -1,4 +1,5 @@
-//! Fetches the chain facts that each command needs.
+//! Fetches the beacon chain data, such as the deposit and withdrawal queues, that is needed to show validator statuses, forecast exits and
+//! check wallet transactions.
 
 use std::collections::BTreeSet;
 
@@ -102,7 +103,8 @@ impl Request {
         Ok(first)
     }
 
-    /// Fetches the facts for this request from one beacon node. The inner error explains why its head is unusable.
+    /// Fetches from one beacon node the chain state needed to check `self.action`, such as a top-up or a withdrawal. The inner error means
+    /// that the beacon node's head is unknown, outdated or optimistic.
     async fn facts(
         &self,
         endpoint: Endpoints,

@@ -1,7 +1,8 @@
-//! Checks whether the beacon chain would honour a wallet's request.
+//! Checks that a top-up, withdrawal, exit or consolidation would take effect before the user sends it from their wallet.
 //!
-//! The contracts accept any request, and the beacon chain then ignores one that violates a condition of `process_withdrawal_request` or
-//! `process_consolidation_request`. So a condition that cannot be checked counts as violated here.
+//! The request contracts accept any request, but the beacon chain silently ignores one that fails a condition of
+//! `process_withdrawal_request` or `process_consolidation_request`. The wallet would still report success. So a request is also rejected
+//! here if a condition cannot be checked.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -26,7 +27,7 @@ use crate::contracts::DEPOSIT_CONTRACT;
 /// A validator as the user identifies it, by public key or by index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
-    /// By its public key.
+    /// A validator identified by its public key.
     Key(GroupKey),
     /// By its index on the chain.
     Index(ValidatorIndex),
@@ -41,14 +42,14 @@ impl fmt::Display for Named {
     }
 }
 
-/// The operation that the owner's wallet transactions perform on each validator in a `Request`.
+/// An operation on a validator that is performed by sending a transaction from a wallet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Add this many Gwei.
     TopUp(u64),
     /// Switch to compounding credentials.
     Compound,
-    /// Move the stake into this validator of the cluster.
+    /// Move the stake of the validators in `Request::validators` into the given target validator, which must belong to the cluster.
     Consolidate(Named),
     /// Withdraw this many Gwei.
     Withdraw(u64),
@@ -59,22 +60,26 @@ pub enum Action {
 /// An operation that the validators' owner wants to send from their wallet, such as a top-up or a withdrawal.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// What to do.
+    /// The operation to perform on each of `validators`, such as a top-up or a withdrawal.
     pub action: Action,
     /// The validators that `action` applies to. They must belong to the cluster, except in a consolidation. There they are the sources, and
     /// the target is given in `Action::Consolidate`.
     pub validators: Vec<Named>,
-    /// The value of `--stake-goes-to`, which confirms the withdrawal address of the validator that receives the funds. It is required if
-    /// that address differs from the one in the cluster lock, or from that of a consolidation's source validator.
+    /// The value of `--stake-goes-to`, with which the user confirms the withdrawal address of the validator that is topped up or is the
+    /// target of a consolidation. It is required in two cases:
+    ///
+    /// - That address differs from the validator's withdrawal address in the cluster lock.
+    /// - In a consolidation, that address differs from a source validator's withdrawal address.
     pub stake_goes_to: Option<Address>,
 }
 
-/// A request that passed all checks, with the transactions that execute it.
+/// The wallet transactions for an operation such as a top-up or a withdrawal, after `Request::check` has found that the beacon chain would
+/// process them.
 #[derive(Clone, Debug)]
 pub struct Checked {
     /// The chain ID for the transactions.
     pub chain_id: u64,
-    /// The transactions that carry out the requested action, one per validator.
+    /// The unsigned transactions that carry out the checked request, such as a top-up or a withdrawal, one per validator.
     pub transactions: Vec<Transaction>,
     /// The consequences of the transactions, as one note per line.
     pub notes: Vec<String>,
@@ -135,7 +140,8 @@ impl Owned<'_> {
 }
 
 impl Request {
-    /// Returns the transactions for this request, if the chain would honour all of them.
+    /// Checks that the beacon chain would process `self.action` for every listed validator, given the chain state in `facts`. Returns the
+    /// transactions to send from the wallet.
     ///
     /// # Errors
     /// Returns a message about the first condition that does not hold or cannot be checked.

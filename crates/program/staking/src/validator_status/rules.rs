@@ -14,7 +14,8 @@ pub(super) const MAX_STAKE: u64 = 2048 * ETH;
 /// The last second of the year 9999. Times are capped at this, because a beacon node may report any epoch.
 const LAST_TIME: u64 = 253_402_300_799;
 
-/// The chain's configuration.
+/// The chain parameters needed to estimate queue waiting times and to build wallet transactions: the spec constants, the chain ID and the
+/// deposit contract.
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
     pub(super) spec: Spec,

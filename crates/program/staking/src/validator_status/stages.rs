@@ -54,11 +54,13 @@ pub fn summaries(
     lock.validators.iter().enumerate().map(summary).collect()
 }
 
-/// Returns the validator's deposits that are still queued. A deposit counts as credited once the balance has grown by its amount since the
-/// queue was read.
+/// Returns the validator's pending deposits, each as its amount in Gwei and the epoch in which it should be processed.
 ///
-/// Returns `None` if the queued deposits are unknown. Either the queue has not been read, or the copy is outdated: the balance has grown by
-/// more than all the deposits in it.
+/// `facts` has the deposit queue as it was last read. Some deposits may have been processed since, so those that the validator's balance
+/// growth covers are left out.
+///
+/// Returns `None` if the queue has not been read, or if the balance has grown by more than all of the validator's deposits in it, which
+/// shows that the data is outdated.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);
@@ -83,8 +85,10 @@ fn fixed(facts: &Facts, stage: Stage, epoch: Option<Epoch>) -> Option<NextStage>
     Some(NextStage { stage, time: epoch.map(|epoch| facts.rules.time(epoch)), is_fixed: epoch.is_some() })
 }
 
-/// Determines the stage of a validator that is on chain. Its reported status may be from the previous epoch, so its activation and exit
-/// epochs are also considered.
+/// Returns the current and the next lifecycle stage, such as active or exiting, of a validator that is on chain. `queued` lists its pending
+/// deposits, if they are known.
+///
+/// The beacon node's status may be from the previous epoch, so the activation and exit epochs are also considered.
 fn on_chain(facts: &Facts, validator: &Validator, queued: Option<&[(u64, Epoch)]>) -> Standing {
     use ValidatorStatus as Status;
     let now = facts.epoch();

@@ -1,4 +1,5 @@
-//! Warns about deposits that are still in the chain's queue. Every prompt before an irreversible step shows this warning.
+//! Warns that a validator still has deposits in the chain's queue, which its balance does not include yet. The warning is shown before the
+//! user confirms an exit, a withdrawal, a consolidation or a switch to compounding.
 
 use cluster::GroupKey;
 use cluster::words::eth;

@@ -22,7 +22,8 @@ pub struct Transaction {
     pub from: Option<Address>,
     /// The address of the contract to call.
     pub to: Address,
-    /// The deposit in Wei, or `None` if the transaction's value is the contract's request fee.
+    /// The amount to send to the deposit contract, in Wei. `None` for a withdrawal or consolidation request, which instead sends the fee
+    /// that its contract currently charges.
     pub deposit: Option<u128>,
     /// The call data.
     pub data: Vec<u8>,

@@ -22,8 +22,8 @@ pub(crate) struct VerifiedMarker {
 }
 
 impl VerifiedMarker {
-    /// Computes the "verified" marker for the lock file `json`. `with_wallets` is true if the verification includes the operators' wallet
-    /// signatures.
+    /// Computes the marker which records that this node has verified the cluster lock `json`, so that later starts can skip the
+    /// verification. Writes nothing to disk. `with_wallets` is true if the verification includes the operators' wallet signatures.
     pub(super) fn new(
         data: &DataDirectory,
         key: &NodeKey,
@@ -40,7 +40,8 @@ impl VerifiedMarker {
         VerifiedMarker { path: data.path(names::VERIFIED_LOCK), seal: seal.finalize().into_bytes().into() }
     }
 
-    /// Whether the marker's file exists and begins with this marker's text.
+    /// Whether the marker file on disk shows that this node has already verified this cluster lock. The file must begin with the expected
+    /// authentication tag, `seal`, in hex.
     pub(super) fn exists(&self) -> bool {
         let mut stored_text = String::new();
         let length = self.text().len() as u64;
@@ -48,7 +49,8 @@ impl VerifiedMarker {
         read.is_ok() && stored_text == self.text()
     }
 
-    /// Writes the marker, replacing any earlier marker. A failure is only logged.
+    /// Records on disk that the cluster lock has been verified, replacing the record for any earlier lock. A failure is only logged, and
+    /// the next start verifies the lock again.
     pub(crate) fn write(&self) {
         if let Err(error) = directory::replace_file(&self.path, self.text().as_bytes(), 0o644) {
             let path = self.path.display();

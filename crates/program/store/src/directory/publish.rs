@@ -18,7 +18,7 @@ use crate::{Error, names};
 /// A newly formatted disk has this entry in its root. The entry is ignored when checking whether a directory is empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Where the temporary draft directory is created: next to the target, or inside it.
+/// Where a new directory's files are staged until all are written: in a temporary directory next to the destination, or in one inside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DraftPlace {
     Sibling,
@@ -28,10 +28,11 @@ enum DraftPlace {
 /// What to do with a temporary draft directory that a killed process left behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Leftover {
-    /// Fail with an error. The draft may contain the only copy of some keys, so the operator must inspect it.
+    /// Fail with an error. The temporary directory that the killed process left behind may hold the only copy of some keys, so the operator
+    /// must inspect it.
     Refuse,
-    /// Overwrite the temporary (draft) directory that an interrupted run left behind. It might hold the only copy of some keys, so use this
-    /// only when writing the same keys again.
+    /// Clear and reuse the temporary directory in which an interrupted run was staging its files. Use this only when writing the same keys
+    /// again, because that directory might hold their only copy on disk.
     Replace,
 }
 
@@ -184,10 +185,11 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Restricts the permissions of `directory` to those that `draft` also has.
+/// Removes each permission from `directory` that `draft` does not have. `draft` is the temporary directory in which the files for
+/// `directory` were staged.
 ///
-/// If another user owns the directory, its permissions cannot be changed. That error is ignored. Each file is then protected only by the
-/// permissions of the file itself.
+/// If another user owns `directory`, its permissions cannot be changed. That error is ignored, and each file is then protected only by its
+/// own permissions.
 fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
     const PERMISSION_BITS: u32 = 0o777;
     let directory_mode = fs::metadata(directory)?.permissions().mode();
@@ -222,7 +224,8 @@ pub(super) fn draft_name(name: &str) -> String {
     format!(".{name}.draft")
 }
 
-/// A draft directory. It is removed when dropped, unless it was moved into place.
+/// A temporary directory in which files are staged before they are moved to the target directory. It is removed when dropped, unless it was
+/// moved into place.
 struct Draft(PathBuf);
 
 impl Draft {

@@ -48,12 +48,11 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the fee recipient history to carry over to the new data directory after a cluster change. The current recipients come from
-/// `in_effect`, and the previous ones from the old node's file at `path`.
+/// Returns each validator's current and previous fee recipients, to store in the node's new data directory after a cluster change. The
+/// current ones come from `in_effect`, and the previous ones from the old directory's file at `path`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the previous one. A node without this history would see the lock's
-/// address differ from `in_effect`, and assume that the change has only just happened. It would then accept a long-replaced address for two
-/// more epochs.
+/// A node accepts a previous fee recipient for two epochs after it is replaced. Without this history, the node could not tell that the
+/// address in the cluster lock was replaced long ago, and would accept it for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

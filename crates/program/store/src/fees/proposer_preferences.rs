@@ -36,8 +36,8 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit in the cluster lock's registrations, if it was filled in as a default. `None` if the operators chose a limit in the
-    /// cluster definition.
+    /// The gas limit that the cluster lock's builder registrations got by default, or `None` if the operators chose one. The network's gas
+    /// limit schedule overrides a registered limit that equals this value or `DEFAULT_GAS_LIMIT`.
     lock_default_gas_limit: Option<u64>,
 }
 
@@ -51,10 +51,10 @@ pub struct GasLimits {
 }
 
 impl PreferenceStore {
-    /// Reads the preferences that were published before the restart.
+    /// Reads the Gloas proposer preferences that the cluster published before this node restarted.
     ///
-    /// This node accepts any block that pays a fee recipient from these preferences. An altered file could redirect fees, so the signatures
-    /// are verified.
+    /// The node accepts a fee recipient from these preferences when it checks a proposed block. An altered file could therefore redirect
+    /// fees, so entries with an invalid signature are skipped.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
@@ -81,7 +81,8 @@ impl PreferenceStore {
         }))
     }
 
-    /// Returns the proposer preferences that were published, and those that peers have signed.
+    /// Locks and returns the known proposer preferences: the fully signed ones that the cluster has published, and those for which
+    /// individual peers have sent partial signatures.
     pub fn preferred(&self) -> MutexGuard<'_, Preferred> {
         self.0.preferred.lock()
     }
@@ -91,10 +92,11 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns a validator's registered gas limit, and the limit to request for its blocks.
+    /// Returns the gas limit in a validator's builder registration, and the limit to request for its blocks.
     ///
-    /// The registered limit comes from the cluster lock, unless the operators override it with `changed`. Blocks normally use the
-    /// registered limit. But if that limit is only a default, blocks use the network's `scheduled` limit.
+    /// The registered limit is `changed` if the operators have set a new one, and otherwise comes from the cluster lock. Blocks normally
+    /// use the registered limit too. But a limit that equals a default value is assumed not to be the operators' choice, so the network's
+    /// `scheduled` limit replaces it, if there is one.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         let is_default = fees::follows_schedule(registered, self.0.lock_default_gas_limit);

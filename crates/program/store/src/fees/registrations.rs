@@ -21,7 +21,8 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// The cluster's builder registrations, once their signatures have been verified, or if verification is skipped.
+/// Builder registrations that are ready to use. Either their signatures have been verified, or the node has chosen to skip the
+/// verification.
 #[derive(Clone)]
 enum VerifiedRegistrations {
     /// The registrations are read from the cluster lock on demand, which avoids a second copy in memory.
@@ -30,7 +31,7 @@ enum VerifiedRegistrations {
 }
 
 impl VerifiedRegistrations {
-    /// Returns a copy of the registrations. Locks of old versions have none.
+    /// Returns a copy of the registrations. The list is empty if the cluster lock has an old format that contains none.
     fn to_vec(&self) -> Vec<SignedValidatorRegistration> {
         match self {
             VerifiedRegistrations::InLock(lock) => {
@@ -41,7 +42,7 @@ impl VerifiedRegistrations {
     }
 }
 
-/// The result of the verification. Only a success gives access to the registrations.
+/// The result of verifying the signatures of the cluster lock's builder registrations. Only a success gives access to the registrations.
 type Verdict = Result<VerifiedRegistrations, cluster::Error>;
 
 /// The validators' builder registrations. Clones share one state.
@@ -115,7 +116,8 @@ impl Registrations {
         self.has_unstored_changes.load(Ordering::SeqCst)
     }
 
-    /// Returns the registrations that replace those in the lock.
+    /// Returns the latest builder registration of each validator whose fee recipient or gas limit was changed after the cluster lock was
+    /// created.
     pub fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         self.changed.lock().clone()
     }

@@ -30,7 +30,8 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a reply may take: the disk may be slow, and other clients may be served first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A request to a ledger. The lock hash says which cluster's ledger is meant.
+/// A request to a running node to read or update its slashing protection database. `lock_hash` is the hash of the cluster lock that the
+/// client expects the node to use.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) lock_hash: Root,
@@ -41,18 +42,19 @@ pub(super) struct Request {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Query {
-    /// Reads a page of the ledger. The request's lock hash is ignored, because the client might not know the cluster lock.
+    /// Reads the signing histories of a range of validators (one page) from the slashing protection database. `Request::lock_hash` is
+    /// ignored, because the client might not know the node's cluster lock.
     Read(PageRequest),
-    /// A key ceremony's command to check, store or remove the last epoch in which the node's current key shares may sign, before new shares
-    /// replace them.
+    /// A key ceremony's command to read, set or clear the expiry of the node's key shares. The expiry is the last epoch in which they may
+    /// sign, and keeps them from signing at the same time as the new shares that replace them.
     #[serde(untagged)]
     Handover(Command),
 }
 
-/// The reply to [`Query::Read`].
+/// The reply to [`Query::Read`]: one page of signing histories from the slashing protection database, or an error message.
 ///
-/// Earlier releases do not support that query, and respond with [`Reply::Refused`]. [`PageReply::Refused`] has the same encoding, so such a
-/// response can be parsed too.
+/// An earlier release does not know that query, and responds with [`Reply::Refused`]. [`PageReply::Refused`] has the same JSON encoding, so
+/// that response parses as this type too.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {
@@ -64,13 +66,14 @@ pub(super) enum PageReply {
     Refused(String),
 }
 
-/// Asks the node at `socket` to check, store or remove the last epoch in which its key shares may sign. Returns `None` if no node listens
-/// there.
+/// Sends a key ceremony's `command` to the node at `socket`, to read, set or clear the last epoch in which its key shares may sign. That
+/// limit keeps the old shares from signing at the same time as the new ones. Returns `None` if no node listens there.
 pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) -> io::Result<Option<Reply>> {
     exchange(socket, &Request { lock_hash, query: Query::Handover(command) }).await
 }
 
-/// Requests a page of the ledger from the node at this socket. Returns `None` if no node listens there.
+/// Asks the node at `socket` for the signing histories of a range of validators (one page) from its slashing protection database. Returns
+/// `None` if no node listens there.
 pub(super) async fn request_page(socket: &Path, page: PageRequest) -> io::Result<Option<PageReply>> {
     // When a page is requested, the node ignores the lock hash. So send zero.
     exchange(socket, &Request { lock_hash: Root::ZERO, query: Query::Read(page) }).await
@@ -88,7 +91,8 @@ async fn exchange<T: DeserializeOwned>(socket: &Path, request: &Request) -> io::
     timeout(REPLY_TIMEOUT, read_line(&mut stream, MAX_REPLY_BYTES)).await?.map(Some)
 }
 
-/// Reads one request.
+/// Reads one request to the slashing protection database, a line of JSON, from a client of the control socket. Fails if the line is
+/// invalid, too long, or does not arrive in time.
 pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Request> {
     timeout(LINE_TIMEOUT, read_line(stream, MAX_REQUEST_BYTES)).await?
 }

@@ -36,7 +36,8 @@ pub(super) fn socket_path(ledger: &Path) -> PathBuf {
 pub struct ControlServer(JoinHandle<()>);
 
 impl ControlServer {
-    /// Starts the ledger's control socket.
+    /// Starts serving the control socket, a Unix socket through which other processes access this node's slashing protection database while
+    /// the node runs.
     ///
     /// # Errors
     /// The socket cannot be created, or another file is at its path. The node can run without a control socket.
@@ -129,8 +130,11 @@ fn refuse_other_cluster(lock_hash: Root) -> Reply {
     ))
 }
 
-/// Executes and logs a ledger command. While this node runs a ceremony, other processes may only query whether the key shares have an
-/// expiry epoch. All their other commands are rejected.
+/// Executes and logs a command that reads, sets or clears the key shares' expiry (the last epoch in which they may sign) in the slashing
+/// protection database.
+///
+/// While this node runs a key ceremony, another process, such as a CLI command, may only check whether an expiry is set. All its other
+/// commands are rejected.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,

@@ -20,17 +20,19 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The signing history of the cluster's validators, as read from the file.
     pub(super) history: Interchange,
-    /// Why the signing history file cannot be renamed to mark it as imported, if it cannot.
+    /// Why this EIP-3076 file cannot be renamed to mark it as imported, or `None` if it can.
     ///
-    /// Never create a ledger from the file while this is set. If that ledger were lost, the node would import the outdated file again.
+    /// Never create a slashing protection database from the file while this is set. If the database were later lost, the node would import
+    /// the file again, and miss all signatures made since the first import.
     pub(super) marking_error: Option<io::Error>,
 }
 
 impl Declaration {
-    /// Whether this signing history file can be renamed to mark it as imported. That fails in a read-only directory, or if the file is a
-    /// mount point.
+    /// Whether this EIP-3076 file can be renamed to mark it as imported. That fails in a read-only directory, or if the file is a mount
+    /// point.
     ///
-    /// If false, never create a ledger from the file. Should that ledger be lost, the node would rebuild it from the outdated history.
+    /// If false, never create a slashing protection database from the file. If the database were later lost, the node would import the file
+    /// again, and miss all signatures made since the first import.
     pub(super) fn can_be_marked_imported(&self) -> bool {
         self.marking_error.is_none()
     }
@@ -57,8 +59,8 @@ pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-/// Reads all *declarations*. A declaration is a file whose signing history still has to be imported into the ledger. If a file omits the
-/// network or the validators, they are taken from `owner`.
+/// Reads all EIP-3076 signing history files (*declarations*) that are waiting to be imported into the slashing protection database. `owner`
+/// names that database's network and validators, which are used if a file omits them.
 ///
 /// After the import, each file is renamed to mark it as imported. So this function also checks that the files can be renamed.
 pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declaration>, Error> {
@@ -88,8 +90,9 @@ fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     Ok(declared)
 }
 
-/// Writes `history` to the file that the ledger imports later, replacing any earlier version. The file is next to the cluster lock, or next
-/// to the ledger if the lock's directory is read-only.
+/// Writes `history` to `signing-history.json`, which the node later imports into its slashing protection database. Replaces any earlier
+/// version, and returns the path. The file goes next to the cluster lock. If that directory is read-only, it goes next to the database,
+/// with the database's name as a prefix.
 pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, Error> {
     let json = history.to_json();
     let replace = |place: &Path| {

@@ -1,13 +1,15 @@
-//! Two marker files that make a restarted node resume an unfinished safety check. They are stored next to the ledger, and written only if a
-//! node's first start needs that check.
+//! Two marker files that make a restarted node resume an unfinished safety check. They are stored next to the slashing protection database,
+//! and written only if a node's first start needs that check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with those keys. So at its
-//! first start, the node watches for such attestations. After a restart, the node continues this check if it was unfinished, but never
-//! begins a new one. A new check would mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. A restart resumes an unfinished check but never begins a new one, which would
+//! mistake the cluster's own attestations for another client's.
 //!
-//! **After Charon.** Charon keeps no ledger, so a new ledger in its directory is missing Charon's signatures. While this marker exists, the
-//! node signs only after the last epoch and slot that Charon could have signed. It also waits for its peers to confirm that the ledger is
-//! up to date, even with `--trust-ledger`, which normally skips that wait.
+//! **Migration from Charon.** Charon, Obol's distributed validator client, keeps no slashing protection database. So a new database lacks
+//! what Charon has signed. While this marker exists, the node:
+//!
+//! - signs only after the last epoch and slot that Charon could have signed;
+//! - waits for its peers to confirm that the database is up to date, even with `--trust-ledger`, which normally skips that wait.
 
 use std::path::PathBuf;
 
@@ -17,10 +19,11 @@ use slashing::Interchange;
 use super::{declaration, declared, exists, read_history};
 use crate::{DataDirectory, Error, directory, names};
 
-/// Returns whether this start runs the doppelganger check. Call this before the ledger is created.
+/// Returns whether the node must run the doppelganger check at this start. If so, makes sure that a marker file records the check, so that
+/// a restart resumes it.
 ///
-/// An unfinished check continues. A new check begins only at the first start, and only if another client might still sign with the keys. A
-/// marker file then records that the check has begun.
+/// An unfinished check always continues. A new one begins only at the node's first start, and only if another client might still sign with
+/// the keys. Call this before creating the slashing protection database, whose absence is what identifies the first start.
 ///
 /// # Errors
 /// A signing history file that is waiting to be imported cannot be read, or the marker cannot be written.
@@ -93,10 +96,10 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the key shares from before a resharing might still sign.
+/// Whether the key shares that a resharing replaced might still sign, because their last epoch has not ended.
 ///
-/// A resharing writes a signing history whose latest attestation marks the old shares' last epoch. So this returns true if a history that
-/// awaits import has an attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
+/// A resharing records that epoch in an EIP-3076 file for the node to import, as the target of the latest attestation. So this returns true
+/// if a file that awaits import has a target epoch of `now` or later. If `now` is `None`, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -124,11 +127,11 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     directory::remove_durably(&data.path(names::KEYS_WATCHED))
 }
 
-/// Whether the history's last attestation is before the current epoch. Such a history is assumed to be an export from another client, which
-/// may still be running, so the keys need a doppelganger check.
+/// Whether the history has attestations, and all of their target epochs are before `now`. Such a history is assumed to be an export from
+/// another client that may still be running, so the keys need a doppelganger check.
 ///
-/// A history that reaches the current epoch or later probably comes from this cluster. For example, a resharing writes one that ends at the
-/// future epoch in which the new key shares take over.
+/// A history that reaches `now` or later probably comes from this cluster. For example, a resharing writes one with a future epoch, so that
+/// the new key shares cannot sign until the old ones have stopped.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -177,8 +180,9 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a data directory that Charon has used before. At its next start, the node then creates an empty ledger. A marker file records
-/// that this ledger lacks Charon's signatures.
+/// Prepares a data directory for a migration from Charon, Obol's distributed validator client, which has no signing history to import.
+/// Writes an empty history, from which the node creates its slashing protection database at the next start. Also writes a marker file,
+/// which records that this database lacks what Charon has signed.
 ///
 /// # Errors
 /// The files cannot be written.
@@ -188,8 +192,8 @@ pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
     declaration::write(data, &directory::empty_history()).map(drop)
 }
 
-/// Deletes the Charon marker file. The marker means that the ledger may lack the signatures of an earlier Charon node. Call this once the
-/// ledger is trusted.
+/// Deletes the marker file which says that the slashing protection database may lack signatures from before the migration from Charon,
+/// Obol's distributed validator client. Call this once the node has finished its startup check for signatures that the database is missing.
 pub fn remove_charon_marker(data: &DataDirectory) {
     // A leftover marker only makes the next start more cautious.
     let _ = directory::remove_durably(&data.path(names::AFTER_CHARON));

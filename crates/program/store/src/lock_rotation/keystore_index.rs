@@ -1,5 +1,5 @@
-//! An index of which keystore file holds which key share. Building it means reading every keystore while the whole cluster waits for the
-//! switch to the next lock, so the steps of a switch share one index.
+//! An index of which keystore file holds which key share, used while a node replaces its cluster lock and keystores. Building it reads
+//! every keystore while the whole cluster is waiting, so the steps of the replacement share one index.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -29,17 +29,17 @@ const LOG_TARGET: &str = "store::lock_rotation::former";
 /// A node's archived keystores from one previous cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldShares {
-    /// The directory of the keystores.
+    /// The archive directory with the node's keystores for one previous cluster lock.
     pub keystores: PathBuf,
     /// The last epoch in which these archived keystores were allowed to sign, or `None` if the archive has no readable record of it.
     pub last_epoch: Option<Epoch>,
 }
 
 impl OldShares {
-    /// Lists the node's archived keystores.
+    /// Lists the keystores that the node has archived, with one entry per cluster lock.
     ///
-    /// An archive of `present`, the current cluster lock, is skipped because its key shares are still in use. If the operator has left the
-    /// cluster, that archive is listed too.
+    /// The current lock, `present`, can have an archive too, for example after an interrupted switch to a new lock. That archive is skipped
+    /// because its key shares are still needed, unless this node has left the cluster.
     ///
     /// # Errors
     ///

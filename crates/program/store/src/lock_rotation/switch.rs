@@ -27,16 +27,18 @@ struct Switching<'a> {
     paths: &'a NodePaths,
     previous: Lock,
     next: Lock,
-    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
+    /// The last epoch in which the key shares that are being replaced may sign. `None` if the new cluster lock keeps the shares and only
+    /// adds validators.
     last_epoch: Option<Epoch>,
     /// The public keys of the node's key shares in the previous lock.
     old_shares: BTreeSet<PublicKeyBytes>,
-    /// The public keys of the node's key shares in the next lock.
+    /// The public keys of the node's key shares in the new cluster lock, which the node is switching to.
     new_shares: BTreeSet<PublicKeyBytes>,
     /// The directory in which the previous lock is archived.
     archive: PathBuf,
     replacement_proofs: ReplacementProofs,
-    /// The node's keystores, once the new ones have been moved beside the old ones.
+    /// An index of the keystore directory that covers both the old and the new key shares. It is set when the new keystores are moved in,
+    /// and is `None` again once the old ones are archived.
     keystores: Option<KeystoreIndex>,
 }
 
@@ -82,7 +84,7 @@ impl LockRotation {
 }
 
 impl Switching<'_> {
-    /// Executes one file operation of the switch. Each variant of [`Operation`] describes its effect.
+    /// Executes one step of replacing the node's cluster lock and keystores. Each variant of [`Operation`] describes its effect.
     fn carry_out(&mut self, operation: Operation) -> Result<(), Error> {
         let data = &self.paths.data;
         match operation {
@@ -139,8 +141,8 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives the pending cluster lock instead of switching to it. This is needed when the pending lock adds validators, and the cluster
-    /// replaces the key shares before this node has switched.
+    /// Archives the new cluster lock instead of switching to it, because it is already outdated. That happens if the lock only adds
+    /// validators, and so keeps the existing key shares, but a resharing has since replaced those shares.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -151,13 +153,13 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Deletes the pending exits that must not carry over to the new cluster lock.
+    /// Deletes the partially signed exits that must not carry over to the new cluster lock.
     ///
-    /// Before the switch, the node copied each pending exit and signed the copy with the new key shares. A copy is deleted if its original
-    /// has been cancelled since then.
+    /// The node has already signed each incomplete exit again with its new key shares. That new signature is deleted if the exit has been
+    /// cancelled since.
     ///
-    /// If the new lock lowers the threshold, `keep_exits` is false and all copies are deleted. Otherwise fewer operators could complete an
-    /// exit than were required when this operator signed it.
+    /// If the new lock lowers the threshold, `keep_exits` is false and all new signatures are deleted. Otherwise fewer operators could
+    /// complete an exit than were required when this operator signed it.
     fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
@@ -168,8 +170,9 @@ impl Switching<'_> {
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
-    /// Saves the operators' signed reports which prove that older cluster locks were replaced. If `add_own_report` is true, the node first
-    /// signs and adds its own report for the lock that it is switching away from.
+    /// Saves the operators' signed statements that an earlier cluster lock has been replaced. They prove to a node that still uses that
+    /// lock that it is outdated. If `add_own_report` is true, this node first adds its own statement about the lock that it is switching
+    /// away from.
     fn store_replacement_proofs(&mut self, add_own_report: bool) -> Result<(), Error> {
         if add_own_report && let Some(id) = self.lock_rotation.suggestion() {
             self.replacement_proofs.report(Replacement { last_epoch: self.last_epoch, id });
@@ -192,7 +195,8 @@ impl Switching<'_> {
         sync_parent(ledger)
     }
 
-    /// Deletes the selection proofs and partial exits of the old key shares, and installs the new shares' partial exits.
+    /// Deletes the selection proofs and partial exits that were signed with the old key shares. Replaces the exits with the copies that the
+    /// node has signed with its new shares, which are staged alongside the new cluster lock.
     fn replace_signatures(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         remove_directory(&data.path(names::SELECTIONS))?;
@@ -208,11 +212,12 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Prepares the data directory for the next cluster lock:
+    /// Updates the remaining files in the data directory for the new cluster lock:
     ///
-    /// - Renumbers the peers in the file that records the highest epochs and slots that each has signed.
-    /// - Moves in the files that come with the next lock.
-    /// - Deletes obsolete files.
+    /// - Re-indexes the record of each peer's highest signed epochs and slots, because the new lock may list the operators in a different
+    ///   order.
+    /// - Moves in the files that were staged with the new lock, such as the peer addresses.
+    /// - Deletes the files that only applied to the old lock.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.previous, &self.next);

@@ -52,18 +52,20 @@ impl TryFrom<serde_json::Value> for Number {
     }
 }
 
-/// One setting in which the file differs from the cluster's settings.
+/// One setting in which an existing `proposer-config.json` differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// The command or option that makes the cluster, or this node, adopt the value in the proposer config file.
+    /// Advice for the operator on how to make the cluster, or this node, use the value from `proposer-config.json`, such as which command
+    /// to run. `None` if the file has no usable value.
     adopt: Option<String>,
 }
 
 impl Settings {
-    /// Compares a proposer config that Phalanx must not overwrite with these settings, and returns the problem, if any.
+    /// Checks a `proposer-config.json` that Phalanx did not write, or that was edited, against the cluster's fee recipients, gas limits and
+    /// builders. Returns a problem that lists the differences, if any.
     ///
-    /// The comparison runs even if no validator client signs. After a migration from Charon, the file may be the only record of a fee
-    /// recipient change.
+    /// `has_client` says whether the node uses an external validator client. If so, an unreadable file is a problem too. The settings are
+    /// compared either way, because after a migration from Charon the file may be the only record of a fee recipient change.
     pub fn problem_with(&self, existing: &Existing, path: &Path, has_client: bool) -> Option<Problem> {
         let path = path.display();
         let delete = if has_client {
@@ -112,7 +114,8 @@ impl Settings {
         })
     }
 
-    /// Lists the settings in which the file differs from the cluster's settings, starting with the fee recipient.
+    /// Lists the settings in which `document`, a parsed `proposer-config.json`, differs from the cluster's settings. The fee recipient
+    /// comes first.
     fn differences(&self, document: Document) -> Vec<Difference> {
         let entries = document.proposer_config.unwrap_or_default().into_iter();
         let entries: BTreeMap<String, Entry> =
@@ -163,11 +166,11 @@ impl Settings {
         differences
     }
 
-    /// Returns two strings for a warning that a proposer config differs from the cluster's settings: a phrase that names the `affected`
-    /// validators, and a `--validators` flag for the suggested command.
+    /// Returns two pieces of text for a warning that `proposer-config.json` differs from the cluster's settings:
     ///
-    /// If all validators are affected and have the same value in the proposer config, one command fixes them all, so the flag is empty.
-    /// Otherwise they may need different commands, and the flag selects only the first.
+    /// - A phrase that names the `affected` validators, such as "all validators".
+    /// - A `--validators` flag for the command that the warning suggests. It is empty if all validators are affected and have the same
+    ///   value in the file. Otherwise it selects only the first, because the others may need different commands.
     fn scope<T: PartialEq>(&self, affected: &[(&ValidatorSettings, T)]) -> (String, String) {
         let (first, value) = &affected[0];
         if affected.len() == self.validators.len() && affected.iter().all(|(_, other)| other == value) {

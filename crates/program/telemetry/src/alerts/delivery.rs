@@ -54,19 +54,23 @@ impl Failure {
 pub(super) struct Outbox {
     /// When the latest request failed, or `None` if it did not fail.
     failed_at: Mutex<Option<tokio::time::Instant>>,
-    /// The pending message, and the sequence number of the latest message merged into it.
+    /// The alert message that is waiting to be sent, and its sequence number. Messages that are queued in the meantime are merged into it,
+    /// and it takes the newest one's number.
     waiting: Mutex<Option<(Message, u64)>>,
     filled: Notify,
 }
 
 impl Outbox {
-    /// Whether the latest request failed within the last hour. The time limit is needed because a rejected message is dropped, so no retry
-    /// clears its failure.
+    /// Returns true if the latest attempt to deliver an alert to this receiver failed less than an hour ago.
+    ///
+    /// A message that the receiver keeps rejecting is dropped. Without the time limit, that failure would be reported until the next alert
+    /// is delivered.
     pub(super) fn has_failed_lately(&self) -> bool {
         self.failed_at.lock().is_some_and(|time| time.elapsed() < Duration::from_secs(3_600))
     }
 
-    /// Queues a message, merging it into the pending one if there is any. Never waits for the receiver.
+    /// Queues an alert message with the sequence number `number`. If an earlier message is still waiting, their alerts are combined into
+    /// one message, which takes this number. Never waits for delivery.
     pub(super) fn put(&self, message: Message, number: u64) {
         let mut waiting = self.waiting.lock();
         let earlier = waiting.take().map(|(earlier, _)| earlier).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Runs the alerting logic for a simulated node, which has no real clock and no receivers.
+//! Runs the alerting logic in simulations and sends nothing. The caller supplies the time, and the alerts are collected in memory.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,8 @@ pub struct DryRun {
     blind_until: Slot,
     /// The identifiers (`Alert::key`) of all warning and failure alerts sent so far.
     pub alarms: Vec<String>,
-    /// The keys of the alerts that were announced as resolved. They accumulate until the caller takes them.
+    /// The identifiers (`Alert::key`) of the alerts for which the node would have sent a "resolved" notification. The list grows until the
+    /// owner of this `DryRun` clears it.
     pub ended: Vec<String>,
 }
 
@@ -41,7 +42,8 @@ impl DryRun {
         *self = DryRun { scheduler, alarms: std::mem::take(&mut self.alarms), ..DryRun::new(now) };
     }
 
-    /// Advances the scheduler to `facts.now`, as if these facts had held since the last call.
+    /// Runs the alerting logic second by second up to the time `facts.now`, and records the alerts that it would send. `facts` is a
+    /// snapshot of the node's state, and is assumed to have held since the previous call.
     pub fn run_until(&mut self, facts: Facts, earnings: &Latest, spec: &Spec) {
         let end = facts.now;
         let slots_since = |time: u64| end.saturating_sub(time) * 1_000 / spec.slot_duration_ms;

@@ -21,7 +21,8 @@ const FORGOTTEN_AFTER_S: u64 = 60;
 /// How many seconds a problem must be gone before it is reported as resolved, indexed by its number of relapses.
 const CALM_S: [u64; 4] = [10, 300, 1_800, 3_600];
 
-/// A problem that recurs within this many seconds after it was resolved counts as a relapse.
+/// A problem that recurs within this many seconds after it was resolved counts as a relapse. After a relapse, it must be gone for longer
+/// before it is reported as resolved again (see `CALM_S`).
 const RELAPSE_S: u64 = 3_600;
 
 /// How many seconds a message is delayed, so that alerts with the same cause are sent together.
@@ -43,16 +44,17 @@ const REFILL_S: u64 = 480;
 /// The record of sent alerts. It is stored on disk, so that a restarted node repeats no alert and still reports when a problem is resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Memory {
-    /// When alerts were first enabled. Earlier events are not reported.
+    /// When alerts were first enabled, in Unix seconds. Earlier events are not reported.
     since: u64,
     /// The node names, in lock order. Alert keys refer to nodes by their position in this list.
     nodes: Vec<String>,
     #[serde(rename = "troubles")]
     problems: BTreeMap<String, SentAlert>,
-    /// The keys of the reported events, with the time at which each happened.
+    /// The one-off events that have already been reported. Maps each event's identifier (`Alert::key`) to when it happened, in Unix
+    /// seconds.
     #[serde(rename = "news")]
     events: BTreeMap<String, u64>,
-    /// The last known stage of each validator, in the lock's order.
+    /// Each validator's last known lifecycle stage, such as awaiting deposit or activating, in cluster lock order.
     stages: Vec<Stage>,
 }
 
@@ -64,18 +66,20 @@ struct SentAlert {
     /// All causes that have been reported since the problem started.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
-    /// True if, at any point during this problem, the affected peer was online but could not sign. See [`Concern::is_of_running_peer`].
+    /// True if this alert is about a peer that, at some point while the alert was open, was online but could not sign. The alert is then
+    /// resolved only when the peer can sign again, not when it reconnects. See [`Concern::is_of_running_peer`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_of_running_peer: bool,
 }
 
-/// The history of one problem since this process started.
+/// The timing of one condition that can trigger an alert, such as an offline peer: how long it has lasted, when it ended and how often it
+/// has recurred. It is kept only in memory.
 #[derive(Debug, Default)]
 struct Course {
     /// How long the tracked problem has been present, counted in one-second scheduler steps.
     steps: u64,
     last_seen: u64,
-    /// The last time at which the problem was present, or could not be ruled out.
+    /// The last time, in Unix seconds, at which the alert's condition was present or could not be ruled out.
     last_possible: u64,
     ended: Option<u64>,
     relapses: usize,
@@ -88,7 +92,7 @@ pub(super) struct AlertScheduler {
     courses: BTreeMap<String, Course>,
     /// The time since which unsent alerts have been waiting.
     due_since: Option<u64>,
-    /// When the rate limiter's full burst is available again.
+    /// When the rate limiter's token bucket will be full again, in Unix seconds.
     refilled_at: u64,
 }
 

@@ -26,8 +26,8 @@ const DEBOUNCE_S: u64 = 20;
 /// A peer that has announced its shutdown may be offline for this many slots without an alert, if the cluster can spare it.
 const CLEAN_RESTART_SLOTS: u64 = 10;
 
-/// How many slots to wait before reporting a missed block. A node can take this long to detect that its beacon node lags, and until then it
-/// mistakes its peers' blocks for missed ones.
+/// How many slots to wait before reporting a missed block. If this node's beacon node lags, a block that the other nodes have published can
+/// look missed. The node can take this long to detect the lag.
 const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
@@ -38,14 +38,15 @@ const START_EPOCHS: u64 = 5;
 
 const ENOUGH_NODES: &str = "The cluster is back online";
 
-/// The node state from which a `Situation` is derived. `earnings` and `validators` are empty until the node has loaded them.
+/// The node state from which the current problems and events that need an alert (a `Situation`) are derived. `earnings` and `validators`
+/// are empty until the node has loaded them.
 pub(super) struct Sources<'a> {
     pub(super) facts: Facts,
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    /// The last slot in which this node could not do its duties, and so may have missed what its peers did. The value comes from the
-    /// previous `Situation`.
+    /// The last slot in which this node could not do its duties, carried over from the previous check for alerts. Up to that slot, a duty
+    /// may look missed although the other nodes completed it.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
@@ -57,11 +58,13 @@ pub(super) struct Sources<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Situation<'a> {
     pub(super) concerns: Vec<Concern>,
-    /// The facts and their diagnosis. While this is `None`, no problem can be considered resolved.
+    /// A snapshot of the node and its cluster, and the problems diagnosed from it. `None` while the node is starting. There is then no
+    /// evidence that a problem has ended, so no alert is resolved.
     diagnosis: Option<(Facts, Verdict)>,
     /// Whether the earnings have been loaded since the node started.
     knows_earnings: bool,
-    /// One-off events, each with its Unix time. Some may have been reported already.
+    /// Alerts about one-off events, such as a proposed or missed block, each with the event's Unix time. Some may already have been sent to
+    /// the operator.
     pub(super) events: Vec<(u64, Alert)>,
     /// The validators to check for a change of status, such as an activation or exit, that needs an alert. Empty while such alerts are
     /// suppressed, such as when the cluster is down.
@@ -85,8 +88,8 @@ pub(super) struct Concern {
     pub(super) debounce_s: u64,
     /// The names of the problem's causes, if it can have several. A new cause triggers the alert again.
     pub(super) causes: BTreeSet<String>,
-    /// Whether the problem is about a peer that is online but cannot sign. If so, the alert is not resolved just because that peer
-    /// reconnects.
+    /// Whether this alert is about a peer that is online but cannot sign. If so, the alert is resolved only once that peer can sign again,
+    /// and a restart or reconnection is not enough.
     pub(super) is_of_running_peer: bool,
 }
 
@@ -166,10 +169,10 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the problem with the alert key `key` is resolved.
+    /// Whether there is evidence that the problem behind the alert `key` is resolved.
     ///
-    /// Pass `is_of_running_peer` from the problem's [`Concern`]. It is true if a peer was online but could not sign. That peer must then
-    /// show that it can sign, and reconnecting is not enough.
+    /// Set `is_of_running_peer` if the alert's [`Concern`] was about a peer that was online but could not sign. That peer must then show
+    /// that it can sign, and reconnecting is not enough.
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -183,7 +186,8 @@ impl<'a> Situation<'a> {
     }
 }
 
-/// Sanitises the strings in `facts` that come from peers and beacon nodes.
+/// Sanitises the strings in `facts` that come from peers and beacon nodes, so that a chat app that shows an alert finds no mention, link or
+/// command in them.
 fn make_inert(facts: &mut Facts) {
     let operators = facts.nodes.iter_mut().map(|node| &mut node.operator);
     let of_changes = facts
@@ -209,10 +213,10 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// Returns the problems to report if this node or its peers take too long to start. This node's slow start has its own alert key.
+/// Returns the alerts to raise if this node takes too long to start signing, or if the cluster waits too long for enough nodes to start.
 ///
-/// Slow peers use the alert key of a cluster outage. If nodes restart during an outage, its alert therefore stays open until they sign
-/// again, instead of being reported as resolved too early.
+/// The second alert shares its key with the alert for a cluster outage. So if nodes restart during an outage, that alert stays open until
+/// they sign again, instead of being reported as resolved too early.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
@@ -371,16 +375,16 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// Whether a block proposal was missed in `failure.failed_slot`. Reads `facts` directly, because the result of `diagnose` omits missed
-/// blocks while the cluster is down.
+/// Whether a block proposal was missed in `failure.failed_slot`. Checks the failures recorded in `facts`, the snapshot of the node's state,
+/// because the list of current problems from `diagnose` omits missed blocks while the cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
     })
 }
 
-/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The command that dismisses all of these
-/// failures appears once, in the last failure's text.
+/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The advice to acknowledge the failures
+/// with `phalanx status --dismiss` appears only once, at the end.
 fn help_for_block(slot: Slot, facts: &Facts) -> Option<String> {
     let mut failures = remembered(facts);
     failures.retain(|finding| finding.failed_slot == Some(slot));
@@ -400,7 +404,8 @@ fn lasting_loss(loss: Loss) -> Concern {
     Concern::new(key.name(), level, &title, &help, &format!("{} are succeeding again", loss.rule.what))
 }
 
-/// Combines all findings about the Gloas fork into one alert, which is sent again for each new cause.
+/// Combines all problems with the cluster's readiness for the Gloas fork into one alert. The alert is sent again whenever another
+/// requirement turns out to be unmet or untested.
 fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     let findings: Vec<&Finding> =
         verdict.problems.iter().filter(|problem| problem.key == Subject::Gloas).collect();
@@ -486,10 +491,12 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
     summary.proposals.iter().map(alert).collect()
 }
 
-/// Builds the alert for a block proposal from this node's own observations.
+/// Builds the "Block proposed" or "Block missed" alert from this node's own record of the duty. Returns `None` if there is nothing to
+/// report yet.
 ///
 /// A missed block is reported once its cause is known and `BLOCK_DOUBT_SLOTS` have passed, because a lagging beacon node can make a block
-/// look missed. For a proposed block, the alert waits for the reward until the next epoch is over.
+/// look missed. A proposed block is normally reported with its reward, by `paid_blocks`. This function is the fallback, and reports it only
+/// after the following epoch has ended.
 fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {

@@ -32,14 +32,16 @@ const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 const AXES: RGBColor = RGBColor(125, 135, 145);
 const HEIGHT: u32 = 150;
 
-/// One chart series: pairs of a slot and a time in seconds.
+/// One chart series: pairs of a slot and an attestation delay in seconds. The delay is measured from the slot's start, or from the first
+/// node's signature in the chart of peers.
 type Line = Vec<(u64, f64)>;
 
 /// The query parameters with which the page requests a chart.
 #[derive(Deserialize)]
 pub(super) struct Wanted {
     of: Subject,
-    /// The chart's width in pixels, so that the labels have the same size on every screen.
+    /// The width in pixels at which the page shows the chart. The SVG is rendered at that width, because scaling it would also change the
+    /// size of its labels.
     width: u32,
     /// The reader's time zone, for the times on the axis.
     #[serde(default)]
@@ -51,7 +53,7 @@ pub(super) struct Wanted {
 enum Subject {
     /// When attestations were fetched, agreed on and published.
     Steps,
-    /// How long after the first signer each node signed the attestations.
+    /// Charts the delay of each node's partial signature on a slot's attestations, relative to the earliest signature in that slot.
     Peers,
 }
 

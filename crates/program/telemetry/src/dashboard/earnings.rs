@@ -26,7 +26,7 @@ pub(super) struct Earnings {
     last_day: LastDay,
     proposals: Vec<Proposal>,
     losses: Vec<ExplainedLoss>,
-    /// The latest losses, grouped by cause.
+    /// The last 50 records of lost rewards, grouped by cause. At most `LISTED` causes are included.
     causes: Vec<Cause>,
     operators: Vec<Participation>,
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The number of validators per page.
 const PAGE: usize = 10;
-/// How many addresses of each kind the summary lists.
+/// How many withdrawal addresses, and how many fee recipients, the dashboard's validator summary lists. The most used ones are shown.
 const NAMED: usize = 3;
 /// The maximum length of a search string, which fits a public key with `0x`.
 const SEARCH_MAX: usize = 98;
@@ -33,7 +33,8 @@ pub(super) struct Stake {
 #[derive(Serialize)]
 struct Addresses {
     distinct: usize,
-    /// The most used addresses, each with its number of validators. `None` stands for validators without an address.
+    /// The most used withdrawal addresses or fee recipients, each with its number of validators. `None` stands for validators without a
+    /// withdrawal address.
     most_used: Vec<(Option<String>, usize)>,
 }
 

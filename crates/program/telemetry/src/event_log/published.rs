@@ -13,15 +13,15 @@ const LOG_TARGET: &str = "telemetry::notices::published";
 
 /// The log topic for published attestations.
 ///
-/// These frequent INFO lines need their own topic. Repeated warnings are suppressed only until the next INFO line in the same topic, so a
-/// shared topic would defeat the suppression.
+/// They need a topic of their own, because any INFO line resets the suppression of repeated warnings in its topic. These lines are so
+/// frequent that warnings in the same topic would keep reappearing.
 const TOPIC: &str = "duty";
 
 /// Collects per-validator results into the log lines for published attestations and blocks.
 #[derive(Debug)]
 pub struct PublishedLog {
     threshold: usize,
-    /// The attester duties that the engine has not closed yet.
+    /// The progress of each slot's attestations. An entry is removed once the deadline of that slot's attester duty has passed.
     slots: BTreeMap<Slot, Attestations>,
 }
 
@@ -42,7 +42,8 @@ impl PublishedLog {
         PublishedLog { threshold, slots: BTreeMap::new() }
     }
 
-    /// Logs a block at once, and the attestations of a slot as soon as all are published.
+    /// Processes one event from the duty engine. A published block is logged immediately. A slot's attestations are logged in one line,
+    /// once all that the cluster owes in that slot are published, or else at their deadline.
     pub fn note(
         &mut self,
         event: &EngineEvent,
@@ -90,8 +91,9 @@ impl PublishedLog {
         }
     }
 
-    /// Logs the earlier slots in which only some attestations were published. A slot is normally logged once all of them are published, so
-    /// one stuck validator would otherwise delay the line by an epoch.
+    /// Logs "Published attestations" for each slot before `slot` in which only some attestations were published. A slot is normally logged
+    /// once all of them are published. Without this call, one stuck validator would delay that message until its duty expires, an epoch
+    /// later.
     pub fn begin_slot(&mut self, slot: Slot) {
         for (earlier, attestations) in self.slots.range_mut(..slot) {
             attestations.log_once(*earlier);

@@ -1,4 +1,5 @@
-//! Logs the results of the rollback check: ledgers that are behind, and nodes that run twice.
+//! Logs the results of the rollback check, in which peers report what they have seen this node sign. The check detects an outdated slashing
+//! protection database, and two processes that run with the same node key.
 
 use duty::{DoppelgangerEnd, DuplicateStatus, EngineEvent, InstanceId, TrustReason, Watermark};
 use qbft::PeerIndex;
@@ -67,10 +68,11 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
     }
 }
 
-/// Logs `event` with wording for a node that was restored from a backup. The usual messages would mislead there:
+/// Logs `event` with wording for a node that was restored from a backup. The usual messages would mislead, because after a restore:
 ///
-/// - An outdated slashing protection database is expected after a restore.
-/// - The doppelganger check looks for nodes that sign with a different set of key shares, not for a client with the full validator key.
+/// - An outdated slashing protection database is expected.
+/// - The doppelganger check looks for signs that the cluster has reshared its keys since the backup. Normally it looks for another client
+///   with the full validator key.
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(
@@ -142,7 +144,8 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
     }
 }
 
-/// Describes one process of a node for the log, by its start time and the first bytes of its unique ID.
+/// Formats one running instance of a node for the log, as "ID, since N s after genesis". The ID is shortened, and the time is when the
+/// process started.
 fn since(instance: InstanceId) -> String {
     let InstanceId { began, nonce } = instance;
     let name = const_hex::encode(&nonce[..4]);

@@ -4,10 +4,14 @@
 use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
-/// The reasons for a missed duty that mean that this node never received something, such as its duties or the peers' partial signatures.
+/// The reasons for a missed duty which mean that this node did not receive something, such as its duties or the peers' partial signatures.
 ///
-/// That is expected just after a start or a key rotation, so the reason is then reported as `StartedLate` or `Switch` respectively. This
-/// node's own rejections and failures always keep their reason.
+/// Such gaps are expected around a restart, so the reason is then replaced:
+///
+/// - with `StartedLate` if the duty began before this node started;
+/// - with `Switch` if the nodes have just restarted to use new key shares.
+///
+/// This node's own rejections and failures always keep their reason.
 const UNSEEN: [Reason; 14] = [
     Reason::DutiesUnknown,
     Reason::BeaconNodeSilent,
@@ -46,8 +50,9 @@ pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> Engine
     event
 }
 
-/// Adjusts an event for a duty in `first_slot`, the first slot after a key rotation. If the duty was missed because something did not
-/// arrive, the reason becomes `Reason::Switch`, since all nodes have just restarted.
+/// Changes the reported reason for a missed duty in `first_slot`, the first slot with new key shares. All nodes have just restarted, so
+/// messages such as partial signatures may have been lost. If that caused the miss, the reason becomes `Reason::Switch`, which blames the
+/// key rotation. Other events are returned unchanged.
 pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEvent {
     let cause = |reason: Reason| {
         if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }

@@ -24,15 +24,17 @@ const MAX_LINES: usize = 1_024;
 /// Log fields whose numeric values make a line distinct. Numbers in other fields are ignored when detecting repeats.
 const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 
-/// Log fields that identify which occurrence of a recurring duty a line is about. They are ignored when detecting repeats, because one
-/// cause can fail many duties. The exception is lines about a block, so that each block is logged.
+/// The log fields that say which duty a line is about. Two lines that differ only in these fields count as repeats if they are about the
+/// same kind of duty, because one cause can fail many duties. The duty tracker's lines about block proposals are exempt, so that every
+/// block is logged.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The `topic` of the duty tracker's log lines. The tracker adds a `slot` field only to lines about a block. Every block should be logged,
-/// so such lines do not count as repeats if their slots differ.
+/// The log `topic` of lines that report the outcome of duties. The repeat filter makes an exception for this topic: lines with different
+/// `slot` fields are not repeats. Only lines about a block proposal have that field here, and every block should be logged.
 const TRACKER: &str = "tracker";
 
-/// The start of the ephemeral port range. These ports differ for each connection, so they do not make a line distinct.
+/// The start of the ephemeral port range. Such ports change with each connection, so two log lines that differ only in them count as
+/// repeats.
 const CALLERS_PORTS: u16 = 32_768;
 
 /// A log filter that drops repeated warnings and errors. An INFO line resets the suppression for lines with the same `topic` field, since

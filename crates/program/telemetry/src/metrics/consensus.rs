@@ -71,8 +71,8 @@ pub(super) struct ConsensusMetrics {
     needs_full_blocks: Family<OfNode, Gauge>,
     /// The number of consensus rounds that the latest decision took, for the health checks. It is not exported to Prometheus.
     ///
-    /// Phalanx's fast consensus protocol can skip rounds without waiting for their timeouts. So if it decides within the first round's
-    /// timeout, the value is 1, whatever the actual round number.
+    /// In Phalanx's fast consensus protocol, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
+    /// little time, so a decision within the first round's timeout counts as 1 round.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 
@@ -190,8 +190,8 @@ impl ConsensusMetrics {
 
     /// Returns the number of consensus rounds in the latest decision for this kind of duty, or 0 if there has been none.
     ///
-    /// Phalanx's fast consensus protocol can skip rounds without waiting for their timeouts. So if it decided within the first round's
-    /// timeout, the result is 1, whatever the actual round number.
+    /// In Phalanx's fast consensus protocol, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
+    /// little time, so a decision within the first round's timeout counts as 1 round.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }

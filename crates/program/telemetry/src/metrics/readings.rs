@@ -24,8 +24,8 @@ pub(crate) struct Readings {
     pub(crate) registration_errors: u64,
     /// The number of consensus rounds for the latest block or the latest attestation, whichever needed more.
     ///
-    /// Phalanx's fast consensus protocol can skip rounds without losing time. So if it decides within the first round's timeout, that
-    /// counts as one round.
+    /// With Phalanx's own extension of QBFT, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
+    /// little time, so a decision within the first round's timeout counts as 1 round.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,
@@ -37,7 +37,8 @@ pub(crate) struct Readings {
 }
 
 impl Metrics {
-    /// Returns the current readings, without creating any metric series.
+    /// Returns a snapshot of the values that the health checks examine. A labelled metric that has not been recorded yet reads as 0, and is
+    /// not added to the Prometheus output.
     pub(crate) fn read(
         &self,
         ready: Readiness,

@@ -1,4 +1,5 @@
-//! Metrics of the rollback check.
+//! Metrics of the rollback check, in which peers confirm that this node's slashing protection database is not missing signatures. They also
+//! report if two nodes run with the same identity key.
 
 use duty::{DuplicateStatus, EngineEvent};
 use prometheus_client::encoding::EncodeLabelSet;

@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 
 use super::{OfDuty, OfPeer, OfReason};
 
-/// The kinds of duties that are tracked.
+/// The kinds of duties whose outcome metrics, such as success and failure counts, are exported from startup with a value of zero.
 pub(super) const KINDS: [DutyKind; 10] = [
     DutyKind::Attester,
     DutyKind::Proposer,

@@ -133,8 +133,10 @@ impl UpstreamMetrics {
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
     }
 
-    /// Counts a head that the node follows, and whether it arrived late. This is counted once for all beacon nodes, because a slow beacon
-    /// node costs no attestation if another beacon node reports the head on time.
+    /// Counts a block that this node has adopted as its chain head. It also counts as late if `delay`, the time since the start of its
+    /// slot, exceeds 4 seconds.
+    ///
+    /// Call this once per head, not once per beacon node. A slow beacon node costs no attestation if another one reports the head on time.
     pub fn followed_head(&self, delay: Duration) {
         self.heads.inc();
         self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));
@@ -145,7 +147,8 @@ impl UpstreamMetrics {
         self.proposal_blinded.set(if is_blinded { 1 } else { 2 });
     }
 
-    /// Sets whether a block that the beacon node built itself pays the fee recipient.
+    /// Updates the gauge that shows whether the latest locally built block (one not from a builder) pays the expected fee recipient: 1 if
+    /// it does, 2 if not.
     pub fn local_block(&self, pays_recipient: bool) {
         self.proposal_fees.set(if pays_recipient { 1 } else { 2 });
     }

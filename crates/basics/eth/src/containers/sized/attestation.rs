@@ -40,7 +40,7 @@ pub struct AggregateAndProof {
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedAggregateAndProof {
-    /// The aggregate.
+    /// The aggregated attestation, with the aggregator's index and selection proof.
     pub message: AggregateAndProof,
     /// The aggregator's signature over `message`, in the [`AggregateAndProof`](crate::DomainType::AggregateAndProof) domain.
     pub signature: SignatureBytes,

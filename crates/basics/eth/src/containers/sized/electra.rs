@@ -33,7 +33,7 @@ pub struct BeaconBlockBody {
     pub randao_reveal: SignatureBytes,
     /// The proposer's vote on the deposit contract's state.
     pub eth1_data: Eth1Data,
-    /// The graffiti.
+    /// 32 bytes of arbitrary data chosen by the proposer.
     pub graffiti: Graffiti,
     /// Proposer slashings, up to `MAX_PROPOSER_SLASHINGS`.
     pub proposer_slashings: List<ProposerSlashing, 16>,

@@ -43,7 +43,7 @@ pub struct AggregateAndProof {
     pub aggregator_index: ValidatorIndex,
     /// The aggregate.
     pub aggregate: Attestation,
-    /// The selection proof.
+    /// The aggregator's signature of the slot, which proves that it was selected to aggregate.
     pub selection_proof: SignatureBytes,
 }
 
@@ -88,7 +88,7 @@ pub struct BeaconBlockBody {
     pub attester_slashings: ProgressiveList<AttesterSlashing>,
     /// The attestations included in the block.
     pub attestations: ProgressiveList<Attestation>,
-    /// Deposits.
+    /// The deposits from the deposit contract that this block includes, each with its Merkle proof.
     pub deposits: ProgressiveList<Deposit>,
     /// Exits.
     pub voluntary_exits: ProgressiveList<SignedVoluntaryExit>,
@@ -147,7 +147,8 @@ pub struct BlockContents {
     pub blobs: Blobs,
 }
 
-/// A Gloas block on its own counts as a blinded proposal, whose payload is held by a builder.
+/// A Gloas block never contains its execution payload, so a block without its payload envelope is treated as a blinded proposal. The
+/// builder holds the payload or, if the block is self-built, the beacon node that built it.
 impl ProposalContainer for BeaconBlock {
     type Signed = SignedBeaconBlock;
     const PRESET: Preset = PRESET;

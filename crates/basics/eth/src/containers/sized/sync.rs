@@ -33,7 +33,7 @@ impl SyncAggregate {
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SyncCommitteeContribution {
-    /// The slot.
+    /// The slot of the sync committee messages that were aggregated.
     pub slot: Slot,
     /// The block root that the members signed.
     pub beacon_block_root: Root,
@@ -52,7 +52,7 @@ pub struct SyncCommitteeContribution {
 pub struct ContributionAndProof {
     /// The aggregator.
     pub aggregator_index: ValidatorIndex,
-    /// The contribution.
+    /// The sync subcommittee's messages, as aggregated by the validator `aggregator_index`.
     pub contribution: SyncCommitteeContribution,
     /// The selection proof: the selection data, signed in the domain
     /// [`SyncCommitteeSelectionProof`](crate::DomainType::SyncCommitteeSelectionProof).
@@ -64,7 +64,7 @@ pub struct ContributionAndProof {
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedContributionAndProof {
-    /// The contribution.
+    /// The sync committee contribution, with the aggregator's index and selection proof.
     pub message: ContributionAndProof,
     /// The aggregator's signature over `message`, in the [`ContributionAndProof`](crate::DomainType::ContributionAndProof) domain.
     pub signature: SignatureBytes,

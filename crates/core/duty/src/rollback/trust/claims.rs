@@ -7,8 +7,12 @@ use slashing::{AttestationEpochs, Behind, PreviousSignatures, Watermark};
 use super::Trust;
 
 impl Trust {
-    /// Whether any peer claims that this node signed a higher source epoch for the validator than can be confirmed. The highest confirmed
-    /// epoch is the ledger's, or the one backed by f + 1 peers if that is higher.
+    /// Whether any peer claims to have seen this node sign an attestation for `validator` with a higher source epoch than can be confirmed.
+    ///
+    /// The highest confirmed source is the greater of these:
+    ///
+    /// - The highest source in this node's slashing protection database.
+    /// - The highest source that the claims of f + 1 peers reach. At most f peers are faulty, so one of them is honest.
     pub(super) fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -16,12 +20,13 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's *floor*, its lower bound for signing, according to the peers' claims.
+    /// Returns the validator's lower bound for signing (its *floor*), based on what peers claim to have seen this node sign. Up to f peers
+    /// may lie, so the number of claims required depends on the harm that a lie could do:
     ///
-    /// A single peer can raise the target epoch and the slot up to `previous_bound`, the highest that an earlier process of this node can
-    /// have signed. A lie then costs at most one epoch of attestations. Higher values need f + 1 peers.
-    ///
-    /// Raising the source epoch always needs f + 1 peers. A false source would stop attestations until the chain finalizes that epoch.
+    /// - One peer can raise the target epoch and the block slot as far as `previous_bound`, the latest that this node could have signed
+    ///   before it restarted. A lie then costs at most one epoch of attestations.
+    /// - Raising them further takes f + 1 peers.
+    /// - Raising the source epoch always takes f + 1 peers. A false source would stop attestations until the chain justifies that epoch.
     pub(super) fn claimed_floor(&self, key: &GroupKey, previous_bound: PreviousSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -33,12 +38,11 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Decides which attestation target epoch or block slot to accept as the highest that this node has signed. `claimed` holds the values
-    /// that the peers report. Returns `None` if it is empty.
+    /// Returns the highest believable value in `claimed`, the peers' reports of the last target epoch or block slot that this node signed.
+    /// `None` if there are no reports.
     ///
-    /// The result is the highest report, capped at `limit`, the expected upper bound on what an earlier process of this node signed. If f +
-    /// 1 peers all report more than `limit`, the result is instead the highest value that f + 1 reports reach or exceed. At most f peers
-    /// lie, so an honest peer has reported at least that value.
+    /// `limit` is the latest value that this node expects to have signed before it restarted. Up to `limit`, one report is enough. A higher
+    /// value is believed only if f + 1 reports reach it, since at most f peers lie. With fewer, such a report counts as `limit`.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);
@@ -48,14 +52,15 @@ impl Trust {
         }
     }
 
-    /// Returns the highest source epoch that f + 1 peers claim for the validator. At least one of these peers is honest. With too few
-    /// claims, returns epoch 0.
+    /// Returns the highest attestation source epoch that this node has certainly signed for the validator, according to its peers. More
+    /// peers than may be faulty must report that epoch or a higher one. Returns epoch 0 if too few have reported.
     fn agreed_source(&self, key: &GroupKey) -> Epoch {
         let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
         self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))
     }
 
-    /// Skips the f highest values, which may all be lies, and returns the next highest. An honest peer has claimed at least that value.
+    /// Given one reported epoch or slot per peer, returns the highest that an honest peer must have reported or exceeded. It skips as many
+    /// of the highest reports as there may be faulty nodes, since those could all be lies. `None` if no report is left.
     fn reached_by_honest_peer<T: Ord>(&self, mut claimed: Vec<T>) -> Option<T> {
         claimed.sort_unstable();
         claimed.into_iter().rev().nth(self.size.faults)

@@ -1,10 +1,12 @@
-//! Limits that apply during the rollback check, which detects an outdated slashing ledger. `Clearance` limits what this node may sign.
-//! `ChainTime` caps the epochs and slots that peers claim to have seen this node sign.
+//! Limits used while this node checks that its slashing DB is not an outdated copy.
+//!
+//! `Clearance` says which attestations and blocks the node may sign in the meantime. `ChainTime` is the highest epoch and slot that a peer
+//! can credibly claim to have seen it sign.
 
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
 
-/// The chain's current epoch and slot. The rollback check assumes that nothing later has been signed yet.
+/// The latest epoch and slot for which this node could have signed so far. A peer's claim to have seen a later signature is false.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChainTime {
     pub(crate) epoch: Epoch,
@@ -23,17 +25,19 @@ impl ChainTime {
     }
 }
 
-/// Which attestations and blocks the rollback check lets this node sign.
+/// Which attestations and blocks this node may sign, given how far it has got in checking that its slashing DB is not an outdated copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clearance {
-    /// The node must sign no attestation and no block.
+    /// The node must sign no attestation and no block. Its slashing DB may be an outdated copy, and the node has not yet worked out and
+    /// stored the epochs and slots from which it is safe to sign.
     Nothing,
-    /// The ledger may have lost signatures up to the epoch and slot in `PreviousSignatures`, so the node may sign only for later ones.
+    /// The node may sign only for later epochs and slots than those in `PreviousSignatures`, because the slashing DB may lack signatures up
+    /// to there.
     ///
-    /// A restart would forget that restriction. So signing also waits until the ledger's own lower bound, stored on disk, is at least as
-    /// high. The `Watermark` is that stored bound.
+    /// This restriction must be on disk before anything is signed, so that it survives a restart. The `Watermark` is the lower bound that
+    /// the DB has stored so far. Signing waits while that bound is lower than `PreviousSignatures`.
     Above(PreviousSignatures, Watermark),
-    /// The node may sign whatever the ledger permits.
+    /// The slashing DB is trusted to be up to date, so only its normal slashing protection rules restrict signing.
     Everything,
 }
 
@@ -54,8 +58,8 @@ impl Clearance {
         }
     }
 
-    /// Whether the attestation is withheld only because its source epoch is too low. With such a source, it could surround an attestation
-    /// that the ledger has lost.
+    /// Whether the attestation is held back only because its source epoch is below that of an earlier attestation that may be missing from
+    /// the slashing DB. Signing it could then be a surround vote.
     pub(crate) fn awaits_later_source(self, message: Signable) -> bool {
         let Clearance::Above(lost_bound, stored_floor) = self else { return false };
         let Signable::Attestation { source, target } = message else { return false };
@@ -65,8 +69,10 @@ impl Clearance {
     }
 }
 
-/// Whether the ledger's lower bound for signing (`stored_floor`) has reached the highest epoch or slot of any lost signature
-/// (`lost_bound`). Compares target epochs if `message` is an attestation, and slots if it is a block.
+/// Whether the slashing DB's stored lower bound for signing (`stored_floor`) is high enough to protect against signatures that are missing
+/// from the DB. `lost_bound` is the highest epoch and slot that a missing signature could have.
+///
+/// Compares target epochs if `message` is an attestation, and slots if it is a block.
 fn floor_covers_bound(stored_floor: Watermark, lost_bound: PreviousSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {

@@ -6,9 +6,11 @@ use super::{Trust, after, earliest};
 use crate::window::Window;
 
 impl Trust {
-    /// Returns a time after which every signature of this node is accounted for, or `None` if no such time is known yet. Each later
-    /// signature is either in the ledger, or at or below the highest epochs and slot that the peers have reported. Earlier signatures may
-    /// be missing from both.
+    /// Returns the time since which all of this node's signatures are accounted for, or `None` if no such time is known yet. A signature is
+    /// accounted for if it is in the slashing DB, or covered by what the peers report having seen this node sign.
+    ///
+    /// `clock_confirmed_at` is when the peers confirmed the local clock. Until they have, only their reports count, because the node cannot
+    /// tell since when its DB is complete.
     pub(super) fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -24,8 +26,8 @@ impl Trust {
         earliest(reported_since, previous_end)
     }
 
-    /// Returns a time such that everything this node signed after it is at or below the peers' claims. A *claim* holds the highest epochs
-    /// and slot that a peer has seen this node sign. The peers may have missed earlier signatures.
+    /// Returns a time such that the peers' reports (`claims`) cover everything that this node signed after it. Before that time, the peers
+    /// may have been offline and missed signatures.
     ///
     /// Returns `None` while too few peers have replied, or during the short grace period for the remaining peers.
     pub(super) fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
@@ -40,8 +42,8 @@ impl Trust {
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns a time since which at least one honest peer has seen all our signatures. Each peer claims such a time, but up to f peers may
-    /// lie.
+    /// Returns a time since which at least one honest peer has seen all of this node's signatures. Each peer reports such a time for
+    /// itself. Up to f peers may lie, so this picks the (f + 1)-th earliest, or returns `None` if there are fewer.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -49,11 +51,11 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time since which every peer has been keeping track of the signatures that it receives from this node. Returns `None`
-    /// unless every peer's start time is known.
+    /// Returns the time since which all peers have been recording the signatures that they receive from this node. Returns `None` unless
+    /// every peer has reported what it saw, and since when it has been recording.
     ///
-    /// After that time, a signature that reached even one honest peer shows up in that peer's reply. So it does not matter if connections
-    /// to the other peers were interrupted.
+    /// After that time, this node learns of any signature that reached even one honest peer. So it does not matter if individual
+    /// connections were interrupted.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -63,12 +65,12 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time by which this node's previous process must have stopped signing. This is the estimate from `assumed_process_end`,
-    /// corrected for a slow local clock. Returns `None` while there is no estimate.
+    /// Returns the time by which this node's previous process must have stopped signing, or `None` if that is not known yet.
     ///
-    /// The clock may have been behind until the peers confirmed it, which would make the estimate too early. So the result is raised to at
-    /// least one slot before `clock_confirmed_at`. Once the estimate is two epochs old, it is returned uncorrected, because the previous
-    /// process's duties have expired.
+    /// The estimate is normally the time at which this process started. It would be too early if the local clock was slow then. So the
+    /// result is no earlier than one slot before `clock_confirmed_at`, when the peers confirmed the clock.
+    ///
+    /// Once the estimate is two epochs old, it is returned unchanged, because the previous process's duties have expired.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
@@ -82,11 +84,14 @@ impl Trust {
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns the time by which this node's previous process is assumed to have ended. Normally this is when the rollback check began.
+    /// Returns the time by which this node's previous process is assumed to have ended. Normally this is when the check for an outdated
+    /// slashing DB began.
     ///
-    /// A previous process that is still running counts as a faulty node. So a cluster that tolerates no faulty node needs enough peer
-    /// replies to rule that out. Without them, the process is assumed to have ended one epoch after the check began. As a further margin,
-    /// this method returns `None` until two epochs after the check began.
+    /// If the assumption is wrong, two processes run at once, and this node is in effect faulty. That is acceptable in a cluster that
+    /// tolerates a faulty node.
+    ///
+    /// In a cluster that tolerates none, enough peers must first reply without reporting a second process. Failing that, the result is one
+    /// epoch after the check began. As a safety margin, it is then `None` until two epochs after the check began.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
@@ -103,8 +108,8 @@ impl Trust {
         Some(after(self.began, window.epoch_ns()))
     }
 
-    /// Returns the deadline for all peers to report what they have seen this node sign. After the deadline, the rollback check proceeds
-    /// with f + 1 replies.
+    /// Returns until when the node waits for every peer to report what it has seen this node sign. After that time, replies from f + 1
+    /// peers are enough, where f is the number of faulty nodes tolerated.
     pub(super) fn grace_until(&self, window: &Window) -> Time {
         // The grace period is a twelfth of a slot, which is one second on mainnet.
         let grace_ns = window.slot_ns() / 12;

@@ -1,4 +1,5 @@
-//! Computes the progress of the rollback check, and when the node will start signing, for display to the operator.
+//! Computes, for display to the operator, how far the startup check for an outdated slashing DB has got, and when the node will start
+//! signing.
 
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
@@ -8,7 +9,8 @@ use crate::clocks::Clocks;
 use crate::window::Window;
 
 impl Trust {
-    /// Returns the progress of the rollback check, to be shown to the operator. Returns `None` once the ledger is trusted.
+    /// Returns the progress of the check for an outdated slashing DB, to be shown to the operator. Returns `None` once the check has
+    /// passed.
     pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
         if self.is_trusted() {
             return None;
@@ -44,8 +46,10 @@ impl Trust {
         })
     }
 
-    /// Counts the peers whose replies reach back far enough for the rollback check. Such a peer has tracked this node's signatures without
-    /// a gap, starting at least one epoch before the check began.
+    /// Counts the peers that have watched this node for long enough to help tell whether its slashing DB is outdated.
+    ///
+    /// Such a peer has reported what it saw this node sign. Its record has no gaps, and starts at least one epoch before this node began to
+    /// check the DB.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

@@ -1,42 +1,50 @@
-//! What the rollback check reports to the operator: why the ledger is trusted, or what the node still waits for.
+//! The status of the check for an outdated slashing DB, as shown to the operator: why the check passed, or what it is still waiting for.
 
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 
-/// Why the rollback check trusts this node's slashing ledger.
+/// Why this node accepts its slashing DB as up to date, rather than an old copy that lacks some signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustReason {
     /// The chain has not reached genesis, so nothing can have been signed.
     BeforeGenesis,
-    /// There are no other operators.
+    /// The cluster has only this node, so there are no peers to check the slashing DB against.
     Alone,
-    /// The operator vouches for the ledger.
+    /// The operator passed `--trust-ledger`, which declares that the slashing DB is up to date.
     Operator,
-    /// The ledger is trusted because it has been checked against the highest signatures that these peers have seen from this node.
+    /// The slashing DB was checked against the highest epochs and slots that these peers have seen this node sign.
     Peers(Vec<PeerIndex>),
-    /// Too few peers have replied, so the node has waited for two epochs. If the ledger has lost any signatures, they are now too old to
-    /// affect a current duty.
+    /// Too few peers reported what they had seen this node sign, so the node waited for two epochs instead. Any signatures missing from the
+    /// slashing DB are now too old to conflict with a current duty.
     Waited,
 }
 
-/// The progress of the rollback check while the node does not yet trust its ledger, and when signing will start.
+/// The progress of the startup check that the slashing DB is not an outdated copy, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have given a useful reply about what they saw this node sign. A reply is useful if the peer's record has no gaps
-    /// since at least one epoch before the rollback check began. A peer with a shorter record may have missed recent signatures.
+    /// How many peers have reported what they saw this node sign, counting only those whose records go back far enough. A peer must have
+    /// been running and in contact with this node since at least one epoch before the check began. Otherwise it may have missed recent
+    /// signatures.
     pub response_count: usize,
-    /// How many peers must respond for the ledger to be trusted.
+    /// How many peers must report what they saw this node sign, to confirm that the slashing DB is up to date. This is one more than the
+    /// number of faulty nodes tolerated.
     pub needed: usize,
-    /// Whether peers' clocks and the beacon node's head have confirmed the time.
+    /// Whether this node's clock has been confirmed as correct, by comparing it with the peers' clocks and with the slot of the beacon
+    /// node's head.
     pub is_time_confirmed: bool,
-    /// The first slot for which the node may sign a block. For earlier slots, it may already have signed a block that the ledger has lost.
+    /// The first slot for which the node may sign a block. For earlier slots, it may already have signed a block that is missing from the
+    /// slashing DB.
     ///
-    /// This assumes that no more peers reply. Their reports of what this node has signed can allow an earlier slot.
+    /// This can move earlier if more peers report what they have seen this node sign.
     pub blocks_from: Slot,
-    /// The first epoch in which the node may sign attestations. Until the epoch `all_from`, an attestation's source epoch must be at least
-    /// the highest source that the ledger could have lost. A lower source could surround a lost attestation.
+    /// The first epoch in which the node may sign attestations after startup, given that its slashing DB may be missing recent ones.
+    ///
+    /// At first, the node still refuses an attestation with an old source epoch, which could surround a missing one. The `all_from` field
+    /// says when that restriction ends.
     pub votes_from: Epoch,
-    /// The first epoch in which the node may sign attestations with any source epoch. Before this epoch, the rollback check rejects a low
-    /// source, because the attestation could surround one that the ledger has lost.
+    /// The first epoch in which the node may sign attestations with any source epoch.
+    ///
+    /// After startup, the slashing DB may be an outdated copy that lacks recent attestations. So before this epoch, the node refuses a
+    /// source so old that the new attestation could surround a missing one.
     pub all_from: Epoch,
 }

@@ -100,8 +100,8 @@ fn header(bytes: &[u8]) -> Option<(u64, Option<ValidatorIndex>, &[u8])> {
     if u32::from_le_bytes(*offset) == WITHOUT_VALIDATOR { Some((version, None, attestation)) } else { None }
 }
 
-/// Splits an SSZ attestation into its data, signature and committee bits. The attester list is ignored, because the header identifies the
-/// only attester.
+/// Splits an SSZ attestation into its data, signature and committee bits. Its `aggregation_bits` are ignored, because the enclosing peer
+/// message already identifies the only attester.
 fn attestation_parts(preset: Preset, attestation: &[u8]) -> Option<(&[u8], SignatureBytes, &[u8])> {
     let (offset, rest) = attestation.split_first_chunk()?;
     if u32::from_le_bytes(*offset) != bits_offset(preset) {

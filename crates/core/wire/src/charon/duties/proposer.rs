@@ -42,15 +42,14 @@ struct JsonBlock<'a> {
     blinded: bool,
 }
 
-/// Encodes an unsigned block as a header followed by SSZ. The header has the fork and the `BlockForm`, such as full or blinded. The decoder
-/// also accepts JSON.
+/// Encodes an unsigned block as SSZ, after a prefix that gives its fork and its `BlockForm`, such as full or blinded. The decoder also
+/// accepts JSON.
 ///
-/// A locally built Gloas block is never encoded with its blobs. The node whose beacon node built the block publishes them. The encoding of
-/// the payload depends on `proposal`:
+/// For a locally built Gloas block:
 ///
-/// - Normally the payload is included.
-/// - If that node has blinded the block for consensus and kept the payload (`BlockForm::Held`), it is left out. An `EnvelopeSummary`, with
-///   the payload envelope's root and fee recipient, then precedes the block.
+/// - The blobs are never included. The cluster node that fetched the block publishes them.
+/// - The execution payload is included, unless that node holds it back during consensus (`BlockForm::Held`). A summary of the payload, with
+///   its envelope's root and its fee recipient, then precedes the block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
@@ -95,14 +94,15 @@ fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     Some((EnvelopeSummary { root, fee_recipient, is_empty: *is_empty == 1 }, rest))
 }
 
-/// The prefix that marks an encoded block signature which has only the block's root instead of the whole block. It is unambiguous, because
-/// a whole block starts with its fork number or with JSON.
+/// The prefix of an encoded signed block in which the block is replaced by its root. It cannot be confused with the encoding of a whole
+/// signed block, which starts with a fork number or with JSON.
 const ROOT_MARK: &[u8] = b"root";
 
-/// Encodes a block signature that comes with only the block's root, as `ROOT_MARK`, slot, root and signature.
+/// Encodes a block signature for which only the block's root is available. Writes the marker bytes `ROOT_MARK`, then the slot, the root and
+/// the signature.
 ///
-/// Used only in the duty traces that the node writes to disk for `phalanx replay`. It is never sent to peers: Charon's protocol needs the
-/// whole block, and the fast protocol has its own encoding.
+/// This format is used only in the files that the node records for `phalanx replay`. It is never sent to peers: Charon's protocol needs the
+/// whole block, and Phalanx's own peer protocol has a different encoding.
 pub(crate) fn encode_root(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
     [ROOT_MARK, &slot.0.to_le_bytes(), &root.0, signature.as_bytes()].concat()
 }

@@ -66,8 +66,10 @@ pub(crate) fn encode_value(contributions: &[SyncCommitteeContribution]) -> Vec<u
     }
 }
 
-/// Decodes one validator's sync committee contributions from SSZ or JSON. SSZ is tried first, because it starts with a slot number, whose
-/// first byte could look like JSON.
+/// Decodes one validator's sync committee contributions from SSZ or JSON.
+///
+/// The first byte cannot tell the formats apart: SSZ starts with a slot number, whose first byte may happen to be `{` or `[`. So JSON is
+/// tried only if SSZ decoding fails.
 pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
     let contributions = if let Ok(single) = SyncCommitteeContribution::from_ssz(preset, bytes) {
         vec![single]
@@ -96,7 +98,8 @@ fn decode_contribution_list(preset: Preset, array: &[u8]) -> Result<Vec<SyncComm
     if contributions.is_empty() || !ascending { Err(Reject::Contributions) } else { Ok(contributions) }
 }
 
-/// Encodes a signed sync committee contribution as SSZ without a header. The decoder also accepts JSON.
+/// Encodes a signed sync committee contribution as plain SSZ, without the fork prefix that blocks and attestations have. The decoder also
+/// accepts JSON.
 pub(crate) fn encode_signed(contribution: &ContributionAndProof, signature: SignatureBytes) -> Vec<u8> {
     contribution.clone().sign(signature).to_ssz()
 }

@@ -1,4 +1,5 @@
-//! The client side of the sync protocol: sends this node's reports to one peer until the host shuts down.
+//! The client side of the sync protocol, which keeps a key ceremony's participants in step. It repeatedly reports this node's current
+//! ceremony step to one peer, until the ceremony's network shuts down.
 
 use std::time::Duration;
 
@@ -18,14 +19,14 @@ use crate::protocol::peer_info::now_ns;
 use crate::send::{RETRY_DELAY, SendError, stream_error};
 use crate::streams::{Control, OpenError};
 
-/// Interval between sync reports while nothing changes.
+/// Interval at which this node repeats its key ceremony progress report to a peer while nothing changes.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for sending this node's current ceremony step to a peer and receiving the response.
 const TIMEOUT: Duration = Duration::from_secs(7);
-/// Delay before the next report to a peer that is in a different ceremony or in none.
+/// Delay before this node reports its key ceremony progress again to a peer that is in a different ceremony or in none.
 const REFUSED_DELAY: Duration = Duration::from_secs(1);
 
-/// The fields that are the same in every ceremony step report that this node sends.
+/// The constant fields of the message in which this node periodically tells a peer which step of the key ceremony it has reached.
 #[derive(Clone)]
 pub(crate) struct ReportHeader {
     /// This node's signature of the definition hash.

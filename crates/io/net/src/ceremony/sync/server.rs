@@ -1,7 +1,8 @@
-//! The server side of the sync protocol: responds to peers' reports and tracks their steps.
+//! The server side of Charon's DKG sync protocol, in which each node keeps telling its peers which step of the key ceremony it has reached.
+//! The server responds to these reports, and tracks each peer's step.
 //!
-//! Unlike Charon's server, it accepts any step, because a restarted node may have lost or resumed its progress. The ceremony itself checks
-//! what a peer has done.
+//! Unlike Charon's server, it lets a peer's step jump or go back, because a restarted node may have lost or resumed its progress. The
+//! ceremony itself checks what a peer has done.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,10 +31,15 @@ pub(crate) struct SyncServer {
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// What this node said in its last response to a peer's progress report. `Abort` means that this node has aborted the ceremony. `Goodbye`
-/// acknowledges the peer's shutdown. `Nothing` is any other response.
+/// What this node last told a peer. During a key ceremony, each peer regularly reports which step it is at, and this node responds with one
+/// of these:
 ///
-/// The response counts as received once the peer sends another report or closes the stream.
+/// - `Abort`: this node has aborted the key ceremony.
+/// - `Goodbye`: it acknowledges the peer's shutdown.
+/// - `Nothing`: neither of these, or it has not responded yet.
+///
+/// The value is kept until the peer's next report or the end of the stream. Only then is the peer marked as knowing of the abort, or as
+/// having left.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,
@@ -104,7 +110,9 @@ impl SyncServer {
         is_latest
     }
 
-    /// Returns the reason if a report does not belong to this ceremony. `verified` caches the peer's verified signature.
+    /// Checks that a peer's progress report is for this key ceremony, and returns the reason if it is not. The report must have a matching
+    /// Charon version, and the peer's signature over this cluster definition's hash. `verified` caches that signature, so that it is
+    /// verified only once.
     fn rejection(
         &self,
         from: PeerIndex,

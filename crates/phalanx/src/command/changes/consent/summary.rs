@@ -1,5 +1,5 @@
-//! Summarizes a suggestion so that the same change reads identically in every cluster. The text therefore contains no keys, ports or
-//! operator positions.
+//! Summarises a suggested cluster change for an operator who approves it in several clusters at once. Equivalent changes must read
+//! identically in every cluster, so the text avoids keys, ports and operator positions.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use super::CheckedSuggestion;
 use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::screen;
 
-/// The summary of one suggestion, as shown by `phalanx fleet`.
+/// The summary of one suggested cluster change. `phalanx fleet` shows it when the operator approves changes in several clusters at once.
 pub(in crate::command) struct Summary {
-    /// The kind of change.
+    /// A short description of the type of cluster change, such as "exit validators" or "replace an operator".
     pub(in crate::command) kind: &'static str,
     pub(in crate::command) consequences: Vec<Consequence>,
 }
 
-/// One effect of a suggestion, as shown in its summary.
+/// One effect of a suggested cluster change, such as a new fee recipient, as shown to the operator who approves it.
 pub(in crate::command) struct Consequence {
     pub(in crate::command) meaning: String,
     /// The number of affected validators, if the effect applies to only some of them.
@@ -72,7 +72,8 @@ impl CheckedSuggestion<'_> {
         Ok(Summary { kind: kind(content), consequences })
     }
 
-    /// Describes each effect on validators, with the number of validators affected.
+    /// Describes each effect that the suggested cluster change has on validators, such as a new gas limit. Maps each description to the
+    /// number of validators affected.
     fn for_validators(&self) -> BTreeMap<String, usize> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let mut add = |meaning: String, validators: usize| *counts.entry(meaning).or_default() += validators;

@@ -15,7 +15,7 @@ const QUEUE: Duration = Duration::from_millis(10);
 pub(super) struct Uplink {
     /// The bandwidth in Mbit/s, or `None` if it is unlimited.
     mbit: Option<u32>,
-    /// The time at which the queue will be empty.
+    /// The time at which the uplink will have sent all bytes queued so far.
     free: Instant,
 }
 
@@ -40,7 +40,8 @@ impl Uplink {
         self.mbit.map_or(most, bytes) as usize
     }
 
-    /// Queues a chunk of `bytes` bytes. Returns when the chunk will have been sent, and when the connection may queue its next chunk.
+    /// Queues a chunk of `bytes` bytes, without blocking. The result holds two times: when the chunk will have been sent, and when the
+    /// connection may queue its next chunk.
     pub(super) fn send(&mut self, now: Instant, bytes: usize) -> Turn {
         let takes_ns = self.mbit.map_or(0, |mbit| bytes as u64 * 8000 / u64::from(mbit));
         self.free = self.free.max(now) + Duration::from_nanos(takes_ns);

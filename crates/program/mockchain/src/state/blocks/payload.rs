@@ -72,8 +72,8 @@ impl ChainState {
         }
     }
 
-    /// Validates a bid, like `process_execution_payload_bid`. The payload may build on the parent block's payload, if that has arrived, or
-    /// on the preceding payload.
+    /// Validates a bid, like the spec's `process_execution_payload_bid`. The bid may build on the parent block's payload, if that has
+    /// arrived. It may also skip that payload, and build on the same execution block as the parent did.
     fn check_bid(
         &self,
         slot: Slot,

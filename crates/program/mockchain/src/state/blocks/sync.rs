@@ -9,7 +9,8 @@ use super::super::message::Claim;
 use super::BlockChecks;
 
 impl ChainState {
-    /// The sync aggregate's signature with its keys and message; none without signers.
+    /// Returns what is needed to verify a block's sync aggregate: its signature, the participants' public keys and the signing root.
+    /// Returns `None` if no participation bit is set, or a participant's key is unknown.
     pub(super) fn sync_claim(&self, signed: &SignedProposal, content: &Content) -> Option<Claim> {
         if content.sync.positions.is_empty() {
             return None;

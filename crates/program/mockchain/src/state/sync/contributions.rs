@@ -16,7 +16,7 @@ use super::super::super::rejection::Rejection;
 use super::super::ChainState;
 use super::super::message::{Claim, Taken, ValidatorMessage, holding};
 
-/// A received contribution.
+/// A `SignedContributionAndProof` that a sync committee aggregator submitted to the mock chain, split into its parts for validation.
 pub(crate) struct Contribution {
     signed: SignedContributionAndProof,
     message: ContributionAndProof,

@@ -1,5 +1,5 @@
-//! Runs the node lifecycle's slow actions in the background. Only one job of each kind runs at a time, and an action is retried only after
-//! a delay.
+//! Runs slow actions requested by `Lifecycle::step`, such as backing up or deleting key shares, as background jobs. Only one job of each
+//! kind runs at a time, and an action is retried only after a delay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,8 @@ pub(super) struct Jobs {
     recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// The result of the latest job for each action that `Lifecycle::step` still requests.
+    /// The result of the latest attempt at each background action, such as backing up the key shares. An entry is removed once its action
+    /// is no longer needed.
     attempts: Vec<Attempt>,
     pub(super) has_deleted_old_shares: bool,
 }
@@ -36,7 +37,7 @@ pub(super) struct Jobs {
 /// The result of a finished job, kept to report its failure and to delay the next attempt.
 struct Attempt {
     action: Action,
-    /// The earliest time at which a new job may be started for `action`.
+    /// The earliest time at which the same action, such as backing up the key shares, may be attempted again.
     retry_at: Instant,
     error: Option<String>,
 }
@@ -61,7 +62,8 @@ impl Jobs {
         }
     }
 
-    /// Forgets the errors and retry delays of all actions except those in `due`, the ones that still need to be executed.
+    /// Forgets the errors and retry delays of work that is no longer needed. `due` is the work that `Lifecycle::step` currently requests,
+    /// such as backing up or deleting key shares.
     pub(super) fn keep_only(&mut self, due: &[Action]) {
         self.attempts.retain(|attempt| due.contains(&attempt.action));
     }
@@ -71,7 +73,8 @@ impl Jobs {
         self.attempts.iter().filter_map(|attempt| Some((&attempt.action, attempt.error.as_deref()?)))
     }
 
-    /// Starts a job for the action. Does nothing if the action was attempted recently, or if a job of the same kind is running.
+    /// Runs `action`, a slow step such as deleting old key shares, as a background job. Does nothing if the action's retry delay has not
+    /// passed yet, or if an action of the same kind is running.
     pub(super) fn start(&mut self, action: Action) {
         let is_delayed =
             self.attempts.iter().any(|attempt| attempt.action == action && Instant::now() < attempt.retry_at);

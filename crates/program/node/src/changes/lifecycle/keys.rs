@@ -1,5 +1,5 @@
-//! Executes the actions from `Lifecycle::step` that need the key shares, the secret key for decrypting a copy of them, or the slashing
-//! protection database.
+//! Executes the actions from `Lifecycle::step` that touch the key shares, the slashing protection database, or the recovery secret, which
+//! decrypts backups of the key shares.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ use crate::keeper::request::Request;
 /// Sets `last` as the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations.
 /// The shares can still sign exits, so the node keeps running.
 ///
-/// If the database had no final epoch yet, and the node learned `last` from its peers' proof that its shares were replaced, a warning is
-/// logged.
+/// Logs a warning if the node only learned of the expiry from its peers, through their signed proof of a resharing. The node may then have
+/// no new key shares to continue with.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;
@@ -50,7 +50,8 @@ pub(super) async fn leave(context: &Context) {
     context.shutdown.cancel();
 }
 
-/// Re-signs the pending exits in `wanted`, using the key shares of the lock `next`.
+/// Signs the pending voluntary exits in `wanted` again, with the key shares of the new cluster lock `next`. Partial signatures from the old
+/// key shares cannot be combined with those from the new ones.
 pub(super) async fn carry_exits(
     context: &Context,
     next: &cluster::Lock,

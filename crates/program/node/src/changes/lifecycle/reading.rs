@@ -1,4 +1,4 @@
-//! Reads the data directory for a step of the node's lifecycle.
+//! Reads the inputs for `Lifecycle`, the state machine that manages the node's cluster locks and key shares, from the data directory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,22 +12,26 @@ use store::{backups, names, recovery};
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::openness::UnconfinedReason;
 
-/// A snapshot of the data directory: the inputs to the node lifecycle, and status text for the operator.
+/// The data directory's state at one moment. `disk` is the input to `Lifecycle`, the state machine that manages the node's cluster locks
+/// and key shares. Most other fields are for the operator's status display.
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<reconfiguration::BackupNeed>,
-    /// Status text on a restored node's progress in recovering its newer key shares from an encrypted copy.
+    /// Status text for a node that was restored from a backup with outdated key shares. It shows the progress of recovering the current
+    /// shares from an encrypted copy.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
     pub(super) old_shares_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// True if querying the ledger for the key shares' last epoch failed.
+    /// True if the slashing protection database could not be queried for the last epoch in which the current key shares may sign.
     has_ledger_query_failed: bool,
 }
 
 impl Snapshot {
-    /// Queries the ledger for the key shares' last epoch, and reads the data directory.
+    /// Reads the state that the node needs to decide its next lifecycle step, such as switching to a new cluster lock or deleting old key
+    /// shares. Most of it comes from the data directory. The last epoch in which the current key shares may sign, if any, comes from the
+    /// slashing DB.
     pub(super) async fn read(recovery: Arc<RecoveryProtocol>) -> Snapshot {
         let handover = recovery.context.ledger.promised_handover().await;
         let Ok(mut snapshot) = tokio::task::spawn_blocking(move || Snapshot::of_directory(&recovery)).await
@@ -42,8 +46,9 @@ impl Snapshot {
         snapshot
     }
 
-    /// Returns true if a ceremony, a lock switch or a recovery is in progress. These can advance without any write to the data directory
-    /// itself, so the caller has to poll.
+    /// Returns true while a key ceremony, a switch to a new cluster lock or a recovery after a restore is in progress. These can advance
+    /// without modifying the top level of the data directory, so the caller must keep taking snapshots instead of waiting for a change
+    /// there.
     pub(super) fn is_changing(&self) -> bool {
         let Disk { next, is_ceremony_over, has_secret, needs_restart, .. } = &self.disk;
         next.is_some()
@@ -55,8 +60,8 @@ impl Snapshot {
             || self.has_ledger_query_failed
     }
 
-    /// Copies `disk.promised` from the `earlier` snapshot if the query to the slashing protection database failed this time.
-    /// `disk.promised` is the last epoch in which the key shares may sign.
+    /// Reuses the key shares' last signing epoch from `earlier`, the previous reading of the node's state, if the slashing DB could not be
+    /// queried this time. Otherwise a failed query would look as if the shares never expired.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
@@ -64,8 +69,8 @@ impl Snapshot {
         self
     }
 
-    /// Reads the data directory. Two fields come from the ledger instead: `disk.promised` and `has_ledger_query_failed`.
-    /// [`Snapshot::read`] sets them later.
+    /// Reads the node's stored state, such as its pending cluster lock, backups and old key shares, from the data directory. Leaves out the
+    /// key shares' last signing epoch, which [`Snapshot::read`] then adds from the slashing DB.
     fn of_directory(protocol: &RecoveryProtocol) -> Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;

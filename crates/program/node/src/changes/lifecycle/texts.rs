@@ -31,8 +31,8 @@ const KEPT: &str = "This node is keeping its old key shares in former-locks. Kee
 
 /// The message shown after the old key shares have been deleted.
 ///
-/// It recommends making a new backup before destroying the old ones. Until then, an old backup may be the only way to restore the current
-/// shares: the node keeps an encrypted copy of them with its peers, and the old backup holds the decryption key.
+/// It asks for a new backup before the earlier ones are destroyed, because an earlier backup may still be the only way to recover the
+/// current key shares. Peers store those shares encrypted, and the decryption key is in that backup.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
      keys drop-former`.";
@@ -54,10 +54,11 @@ const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
 pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
-    /// The log messages from the previous lifecycle step, kept so that they are not logged again.
+    /// The log messages about key shares, backups and cluster changes from the previous status update. They are kept so that the current
+    /// update does not log them again.
     previous_messages: BTreeSet<String>,
-    /// The messages produced in the current run of `Lifecycle::step`, including duplicates of the previous run that were not logged again.
-    /// In the next run they become `previous_messages`.
+    /// The log messages about key shares, backups and cluster changes from the current status update, including those suppressed as
+    /// repeats. They become `previous_messages` at the next update.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
     started: Instant,
@@ -75,7 +76,8 @@ impl Texts {
         }
     }
 
-    /// Updates the status with a step's findings, and logs those that are new.
+    /// Reports the state of the node's cluster locks, key shares and backups to the operator. Updates what `phalanx status` shows, and logs
+    /// the messages that are new since the previous call.
     pub(super) fn show(&mut self, findings: Findings, snapshot: &Snapshot, jobs: &Jobs) {
         // Remember the messages of the previous step, so that this step logs only new messages.
         self.previous_messages = std::mem::take(&mut self.current_messages);
@@ -108,8 +110,8 @@ impl Texts {
         }
     }
 
-    /// Adds `text` to the messages of the current lifecycle step. Returns true if `text` should be logged, because neither this step nor
-    /// the previous one has reported it yet.
+    /// Records the log message `text`, and returns true if it should be logged. Returns false if the same message has already come up in
+    /// this status update or the previous one.
     fn note_and_check_if_new(&mut self, text: &str) -> bool {
         let is_first_in_step = self.current_messages.insert(text.to_owned());
         is_first_in_step && !self.previous_messages.contains(text)
@@ -144,7 +146,7 @@ impl Texts {
         });
     }
 
-    /// Returns the error from reading or verifying the next cluster lock, if any.
+    /// Returns the error, if any, from reading or verifying the new cluster lock that the node is due to switch to.
     fn next_lock_failure(&self, snapshot: &Snapshot, jobs: &Jobs) -> Option<NextLockFailure> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
         let error = failure.map(|(_, why)| why).or(snapshot.next_failure.as_deref())?;
@@ -189,7 +191,8 @@ impl Texts {
         });
     }
 
-    /// Logs an urgent message about the key shares when it first appears, and repeats it every `REMINDER`.
+    /// Logs a message about the key shares, such as that they will expire, when it first appears and then every `REMINDER`. Does nothing if
+    /// `message` is `None` or needs no action from the operator.
     fn log_shares(&mut self, message: Option<&SharesMessage>) {
         let Some(message) = message else { return };
         if message.urgency == Urgency::None {
@@ -207,8 +210,8 @@ impl Texts {
         }
     }
 
-    /// Shows what the node is waiting for, or why it cannot switch locks. The text goes to the log and to the node's status. Also warns if
-    /// pending exits will be lost.
+    /// Reports, in the log and the status, what the node is waiting for before it switches to a new cluster lock, or why it cannot switch.
+    /// Also warns if exits that were partially signed with the old key shares will be lost in the switch.
     fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
         let wait_text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
@@ -244,8 +247,8 @@ impl Texts {
 
     /// Updates the status with whether the operator should make a new backup, and logs a warning if so.
     ///
-    /// Also warns after the old key shares have been deleted. The earlier backups should then be destroyed too, so the operator needs a new
-    /// one first.
+    /// Once the old key shares have been deleted, also tells the operator to make a new backup and then destroy the earlier ones. They
+    /// still contain the old shares, and a threshold of those can rebuild the validator keys.
     fn show_backups(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &snapshot.disk;
@@ -291,8 +294,9 @@ impl Texts {
         context.status.update(|state| state.old_shares = text);
     }
 
-    /// Updates the status with a restored node's progress in recovering its newer key shares. Also shows whether the peers store an
-    /// encrypted copy of this node's latest key shares.
+    /// Updates the status text on recovering key shares that are newer than the operator's backup. The text says whether peers store an
+    /// encrypted copy of this node's latest shares. On a node restored from an outdated backup, it also shows the progress in fetching that
+    /// copy.
     fn show_recovery(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let protocol = &self.recovery;
         let disk = &snapshot.disk;

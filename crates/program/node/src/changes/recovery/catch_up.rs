@@ -47,28 +47,31 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Returns true if this node would accept a share bundle (an encrypted copy of its key shares) with newer shares. The node needs the
-    /// secret recovery key from a restored backup to decrypt one. Also, no lock change may be in progress, so the next lock's directory
-    /// must not exist.
+    /// Returns true if this node would accept a share bundle (an encrypted copy of its key shares) with newer shares. Two conditions must
+    /// hold:
+    ///
+    /// - The node has the decryption key, which comes from a restored backup.
+    /// - The node is not already moving to a new cluster lock, so no directory for such a lock exists.
     pub(super) fn wants_bundle(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
-    /// Returns true if the operators' signed reports prove that the cluster has replaced this node's lock.
+    /// Returns true if this node's cluster lock is provably outdated: enough operators have signed a statement that a cluster change
+    /// replaced it.
     fn is_lock_replaced(&self) -> bool {
         self.context.proofs.watch().borrow().replacement().is_some()
     }
 
-    /// Returns true if the encrypted key shares that `label` describes belong to a later cluster lock than this node's, and the node may
-    /// switch to that lock.
+    /// Returns true if an encrypted copy of key shares belongs to a cluster lock that can succeed this node's current one. `label` is the
+    /// copy's unencrypted header. `Generation::replaces` has the rules.
     fn is_newer(&self, label: &Label) -> bool {
         // If the peers have proven a last epoch for our shares, the bundle's shares must start after it.
         let proven_last_epoch = self.context.proofs.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
 
-    /// Reads the secret key from the restored backup, and calls `work` with everything needed to decrypt a copy of this node's newer key
-    /// shares.
+    /// Calls `work` with everything needed to decrypt the key shares that this node received after its backup was made. This includes the
+    /// secret recovery key, which came with the restored backup and is read from disk here.
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
         let context = &self.context;
         let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
@@ -97,10 +100,10 @@ impl CatchUp {
         }
     }
 
-    /// Fetches and adopts the newest share bundle that a peer offers.
+    /// Downloads the newest of the encrypted copies of this node's key shares that a peer has `offered`. Stores the decrypted shares and
+    /// their cluster lock for the node to switch to.
     ///
-    /// Even that bundle may be outdated if the cluster has changed again. The node still switches to the bundle's lock, and fetches another
-    /// bundle afterwards.
+    /// Even that copy may be outdated if the cluster has changed again. The node still switches to it, and fetches a newer one afterwards.
     pub(super) async fn adopt_offered_bundle(&self, recipient: Recipient<'_>, offered: &[Label]) {
         if !self.wants_bundle() {
             return;
@@ -116,7 +119,8 @@ impl CatchUp {
         }
     }
 
-    /// Downloads a share bundle and its cluster lock from `peer`, and adopts both. In the error messages, "it" means the peer.
+    /// Downloads from `peer` the cluster lock that `generation` identifies, and the encrypted copy of this node's key shares for that lock.
+    /// Stores the lock and the decrypted shares for the node to switch to.
     async fn fetch(&self, peer: Recipient<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
@@ -141,10 +145,11 @@ impl CatchUp {
         })
     }
 
-    /// Stores `next` as the node's next cluster lock, together with the key shares decrypted from `bundle`.
+    /// Decrypts this node's current key shares from `bundle`, and stores them with their cluster lock `next`, ready to replace the outdated
+    /// ones from the backup.
     ///
-    /// The node restarts with that lock as soon as the shares may sign. It then takes the same precautions as after a restore from a
-    /// backup.
+    /// The node restarts with `next` as soon as the shares may sign. That start runs the same slashing safety checks as a start after a
+    /// restore from a backup.
     fn adopt(&self, bundle: &ShareBundle, next: &Lock) -> Result<(), Failure> {
         // A bundle from another peer may have been adopted in the meantime.
         if !self.wants_bundle() {
@@ -247,7 +252,8 @@ impl CatchUp {
     }
 }
 
-/// Downloads a share bundle's cluster lock in chunks.
+/// Downloads a cluster lock file from a peer, in chunks. `label`, the header of an encrypted copy of this node's key shares, gives the
+/// lock's hash and size.
 async fn download_lock(recipient: Recipient<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
     // The peer's copy of the lock may be formatted differently, so accept up to twice the size given in the bundle's label.
     let max_bytes = label.lock_bytes.saturating_mul(2);

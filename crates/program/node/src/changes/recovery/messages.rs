@@ -1,4 +1,5 @@
-//! The requests and responses of the recovery protocol, which are encoded as JSON.
+//! The JSON requests and responses of the recovery protocol, which updates a node that missed a cluster change or was restored from an old
+//! backup.
 
 use eth::Root;
 use net::joining::{Host, QueryLimits};
@@ -7,8 +8,7 @@ use reconfiguration::Evidence;
 use reconfiguration::share_bundle::{Label, ShareBundle};
 use serde::{Deserialize, Serialize};
 
-/// The wire name and version of the recovery protocol, in which nodes exchange share bundles and proofs that a cluster lock was replaced.
-/// Earlier releases use this name, so it must not change.
+/// The name and version of the recovery protocol on the wire. Earlier releases use this name, so it must not change.
 pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, response_bytes: 2 << 20 };
@@ -20,44 +20,52 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Asks whether the cluster locks with these hashes were replaced. The response is a `RecoveryState`, which holds any proofs of that
-    /// and lists the encrypted key shares that the receiver stores for the sender.
+    /// Asks whether the cluster locks with these hashes are outdated. The response is a `RecoveryState`. It has the operators' signed
+    /// reports of any cluster change that replaced one of them, and lists the encrypted copies of the sender's key shares that the receiver
+    /// stores.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Delivers proofs that cluster locks were replaced. The receiver has listed these locks in `RecoveryState::unsettled`, because it
-    /// believes that they are still current. The response is empty.
+    /// Proves to the receiver that cluster locks which it believes to be current are outdated. The proof consists of the operators' signed
+    /// reports of the cluster change. The response is empty.
+    ///
+    /// The receiver named these locks in an earlier response, in `RecoveryState::unsettled`.
     #[serde(rename = "ends")]
     Proofs(Evidence),
-    /// Requests that the receiver store the sender's share bundle. The response is empty.
+    /// Asks the receiver to store an encrypted copy of the sender's key shares. The sender can fetch it again after a restore from an old
+    /// backup. The response is empty.
     Keep(Box<ShareBundle>),
     /// Requests the encrypted copy of the sender's key shares that the receiver stores on the sender's behalf. The hash identifies the
     /// cluster lock that the shares belong to.
     #[serde(rename = "parcel")]
     ShareBundle(Root),
-    /// Requests up to [`PART_BYTES`] of a lock file. A node responds only if it stores an encrypted copy of the requester's key shares for
-    /// that lock.
+    /// Requests up to [`PART_BYTES`] of the cluster lock file with this `hash`, starting at byte `offset`. A node that is recovering its
+    /// key shares needs the lock that they belong to. The receiver responds only if it stores an encrypted copy of the requester's shares
+    /// for that lock.
     Lock { hash: Root, offset: u64 },
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct RecoveryState {
-    /// The responding node's proofs that the cluster has moved on to a newer lock, for the lock hashes in `Request::State`.
+    /// The operators' signed reports that a cluster lock was replaced by a newer one. They cover only the locks that the requester named in
+    /// its `Request::State`.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The hashes of the responding node's cluster locks that it believes are still current. If the requester can prove that one of these
-    /// locks was replaced, it sends the proof. Always empty in release 0.4.0.
+    /// The hashes of the responding node's current and earlier cluster locks for which it has no proof that their key shares were replaced.
+    /// The current lock stays listed after such a proof, until the node knows whether its own operator was removed. The requester then
+    /// sends any such proofs that it has. Always empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.
     #[serde(rename = "parcels")]
     pub(super) share_bundles: Vec<Label>,
-    /// The hashes of the cluster locks for which the responding node will store encrypted key shares: its current lock, and the one that is
-    /// about to replace it.
+    /// The hashes of the responding node's current cluster lock, and of the lock that is about to replace it, if any. The requester may
+    /// upload an encrypted backup of its own key shares only for these locks.
     pub(super) locks: Vec<Root>,
 }
 
-/// The target of a recovery request: a connected peer, or a node reached over a short-lived connection (a visit).
+/// The node to which a `Request` is sent, and the network host through which to send it. That host uses either the cluster's regular
+/// connections, or a short-lived connection opened just for this protocol.
 #[derive(Clone, Copy)]
 pub(super) struct Recipient<'a> {
     pub(super) host: &'a Host,

@@ -29,7 +29,8 @@ use crate::keeper::{request, share_bundle};
 /// This module's log target, fixed because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::recovery::parcels";
 
-/// The minimum interval between writes of a peer's share bundle. Without it, a peer could slow down the disk, which the ledger also uses.
+/// The minimum interval between writes of a peer's share bundle (the encrypted copy of its key shares). Without it, a peer could slow down
+/// the disk, which the slashing protection database also uses.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct ShareBundles {
@@ -39,12 +40,14 @@ pub(crate) struct ShareBundles {
     /// Notifies subscribers whenever this node has created a new share bundle, which is an encrypted copy of its key shares.
     pub(super) sealed: watch::Sender<()>,
     store: Mutex<ShareBundleStore>,
-    /// When each share bundle was last written, keyed by its owner's node key and its lock hash.
+    /// When each share bundle (an encrypted copy of a node's key shares) was last written. Keyed by the owner's node key and the hash of
+    /// the cluster lock that the shares belong to.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the headers of this node's share bundles (encrypted copies of its key shares) that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// True if a peer stores an encrypted copy of this node's key shares. A restored node has lost its own copy, so only this flag shows
-    /// that one exists.
+    /// True if a peer was found to store an encrypted copy of this node's key shares. The node must know this, so that it can replace the
+    /// copy when its operator discards a backup that could decrypt it. It normally knows from its local copy, but a node restored from a
+    /// backup has none.
     peer_has_our_bundle: AtomicBool,
 }
 
@@ -75,14 +78,17 @@ impl ShareBundles {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Builds the `RecoveryState` to send to `node`. It lists the encrypted copies of key shares that we store for `node`. It also lists
-    /// our current and next cluster locks, the only ones for which we accept such copies.
+    /// Builds the `RecoveryState` to send to `node`. It lists:
+    ///
+    /// - the encrypted copies of that node's key shares that we store;
+    /// - the cluster locks for which we accept such copies: our current lock, and the one that we are due to switch to, if any.
     pub(super) fn recovery_state(&self, node: &NodePublicKey) -> RecoveryState {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         RecoveryState { share_bundles: self.store.lock().labels(node), locks, ..RecoveryState::default() }
     }
 
-    /// Stores a peer's share bundle. Returns `None` if the bundle is rejected or cannot be written.
+    /// Stores the encrypted copy of its key shares that the peer `from` has sent, so that the peer can recover them later. Returns `None`
+    /// if the copy is rejected or cannot be written.
     pub(super) fn store_peer_bundle(&self, from: &NodePublicKey, bundle: &ShareBundle) -> Option<()> {
         let label = bundle.label();
         let mut written_at = self.written.lock();
@@ -136,11 +142,11 @@ impl ShareBundles {
         Some(part)
     }
 
-    /// Checks whether the peer stores one of this node's share bundles (encrypted copies of its key shares). Downloads the bundle to verify
-    /// its signature. Does nothing if this node already knows that such a bundle exists.
+    /// Checks whether the peer stores a share bundle of this node, that is, an encrypted copy of its key shares. Downloads the bundle to
+    /// verify its signature. Does nothing if this node already knows of such a bundle.
     ///
-    /// A backup that the operator has discarded may still be able to decrypt an existing bundle. The node prevents that by overwriting the
-    /// bundle, so it must know that there is one. A restored node has lost its own copy, and can only find out from a peer.
+    /// If the operator discards a backup that can decrypt the bundle, the node must overwrite the bundle. A node restored from a backup has
+    /// no record of its bundle, so it has to ask.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -178,13 +184,15 @@ impl ShareBundles {
         self.receipts.lock().insert(recipient.peer, stored_at_peer);
     }
 
-    /// Sends one of this node's share bundles to a peer. Returns true if the peer confirmed it.
+    /// Sends an encrypted copy of this node's key shares, identified by `label`, to a peer for storage. Returns true if the peer
+    /// acknowledged the request.
     async fn send_bundle(&self, peer: Recipient<'_>, label: &Label) -> bool {
         let Some(bundle) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
         peer.send(&Request::Keep(Box::new(bundle))).await.is_some()
     }
 
-    /// Deletes the share bundles that are no longer needed.
+    /// Deletes the share bundles, which are encrypted copies of a node's key shares, that are no longer needed. A bundle for an earlier
+    /// cluster lock is deleted once the node whose shares it holds has sent one for the current lock, or has left the cluster.
     pub(crate) fn sweep(&self) {
         let mut store = self.store.lock();
         store.sweep(
@@ -248,9 +256,10 @@ impl ShareBundles {
     }
 
     /// Returns status text on whether the operator's older backups still work. They lack the latest key shares, so a node restored from one
-    /// must fetch its share bundle from a peer. The text says how many peers store that bundle.
+    /// must fetch an encrypted copy (a share bundle) from a peer. The text says how many peers store that copy.
     ///
-    /// `labels` lists the bundles on this node's disk. Returns `None` if it has no bundle of this node for the `latest` lock.
+    /// `labels` identifies the bundles on this node's disk. Returns `None` if they do not include this node's own bundle for the cluster
+    /// lock `latest`.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();
@@ -277,8 +286,8 @@ impl ShareBundles {
     }
 }
 
-/// Returns a sentence for the operator saying that these peers have not confirmed the share bundle. Such a peer may be offline, or run
-/// Phalanx 0.2.0 or older, which sends no confirmation.
+/// Returns a sentence for the operator saying that these peers have not confirmed that they store an encrypted copy of this node's key
+/// shares. Such a peer may be offline, or run Phalanx 0.2.0 or older, which sends no confirmation.
 fn not_confirmed_by(peers: &[String]) -> String {
     format!(
         " Not yet confirmed by {}: a peer must be online and run a release newer than 0.2.0.",

@@ -1,6 +1,8 @@
-//! Visits the nodes that are not connected to this node: absent peers, and operators that the cluster has removed.
+//! Contacts disconnected peers and removed operators, in case one side has missed a cluster change. The nodes exchange proof that a newer
+//! cluster lock exists, and peers also exchange encrypted copies of key shares.
 //!
-//! A *visit* is a short connection under a second identity. It works even if the other node no longer accepts this node as a peer.
+//! Each contact is a *visit*: a short connection under a separate libp2p identity, derived from the node's key. It works even if the other
+//! node no longer accepts this node as a peer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,8 +21,10 @@ use super::messages::{LIMITS, Recipient, SUBPROTOCOL};
 use super::{INITIAL_BACKOFF, MAX_BACKOFF, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The maximum backoff between attempts to reach a disconnected peer, which is usually just offline. A node restored from a backup uses a
-/// shorter limit, because it might need to fetch its newer key shares from the peer.
+/// The maximum backoff between attempts to reach a disconnected peer, which is usually just offline.
+///
+/// A node restored from a backup uses the shorter `MAX_VISIT_BACKOFF_IF_RESTORED`. Its key shares may have been replaced since the backup,
+/// and it then has to fetch the new ones from a peer.
 const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 
 /// The maximum backoff between attempts to reach a disconnected peer, for a node restored from a backup. It is shorter than the usual
@@ -33,8 +37,9 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
 impl RecoveryProtocol {
-    /// Keeps making short-lived connections (*visits*) to the disconnected peers, which may be online but run a different cluster lock. The
-    /// nodes exchange encrypted copies of their key shares, and proofs that a lock was replaced.
+    /// Keeps making short connections (*visits*) to the disconnected peers. Such a peer may be online, but use an older or newer cluster
+    /// lock because one side has missed a cluster change. To let that side catch up, the nodes exchange proof of the change, and the
+    /// encrypted copies of key shares that they store for each other.
     ///
     /// The delay between rounds of visits doubles, up to a limit. It is reset when all peers are connected, or when a peer announces that
     /// it uses a different set of key shares than this node.
@@ -81,9 +86,10 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Connects briefly to each disconnected peer, to exchange encrypted copies of key shares and proofs that a cluster lock was replaced.
+    /// Connects briefly to each disconnected peer, in case one side has missed a cluster change. The nodes exchange operators' signed
+    /// reports that a newer cluster lock exists, and encrypted copies of key shares.
     ///
-    /// A peer that runs a different lock might reject this node's usual identity key, so these connections use the key from
+    /// A peer with a different lock might reject this node's usual libp2p identity, so these connections use a second identity, derived by
     /// `NodeKey::visitor`.
     async fn visit_peers(&self, absent: &[PeerIndex]) {
         let mut visited = Vec::new();
@@ -102,10 +108,10 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects briefly to the nodes of removed operators, and sends them proofs that their cluster locks were replaced. Each node gets
-    /// only the proofs that it is missing.
+    /// Connects briefly to the nodes of removed operators, to prove to them that the cluster has moved to a newer cluster lock. The proof
+    /// consists of operators' signed reports. Each node gets only the reports that it is missing.
     ///
-    /// Returns the nodes that need not be contacted again, because they responded and already had all our proofs.
+    /// Returns the nodes that need not be contacted again, because they responded and were missing nothing that we have.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary network host for this visit needs an index for each node. That
@@ -132,10 +138,11 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary network host that dials the `visited` nodes, to exchange proofs that a cluster lock was replaced. Logs a warning
-    /// and returns `None` if the host cannot start.
+    /// Starts a temporary libp2p host that dials the `visited` nodes, to find out whether either side has an outdated cluster lock. Logs a
+    /// warning and returns `None` if the host cannot start.
     ///
-    /// A node that runs a different lock might reject this node's usual identity key, so the host uses the key from `NodeKey::visitor`.
+    /// A node with a different lock might reject this node's usual libp2p identity, so the host uses a second identity, derived by
+    /// `NodeKey::visitor`.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

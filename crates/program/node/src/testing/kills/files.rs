@@ -39,12 +39,13 @@ use crate::chain::tests::{chain_of, changed};
 use crate::fees::FeeState;
 use crate::{Config, testing};
 
-/// A closure that writes one change to a file, and embeds the given sequence number in it.
+/// A closure that makes one write to the file under test. It embeds its argument, the write's sequence number, in the content. After
+/// killing the writing process, the test can then tell which write was the last to reach the disk.
 pub(super) type Change<'a> = Box<dyn FnMut(u8) + 'a>;
 
 static CLUSTER: LazyLock<NewCluster> = LazyLock::new(cluster);
 
-/// The directory of node 1 of the test cluster.
+/// The fixture for the crash tests: the data directory and configuration of one node (index 1) of a test cluster.
 pub(super) struct Scene {
     pub(super) place: PathBuf,
     config: Config,
@@ -79,8 +80,7 @@ fn small(number: impl TryInto<u8>) -> u8 {
     number.try_into().ok().expect("the number of a change")
 }
 
-/// Returns the highest `n` for which `numbers` contains all of `1..=n`. For a file to which each test write adds one numbered item, this is
-/// the latest write with no gap before it.
+/// Returns the highest `n` for which `numbers` contains all of `1..=n`, or 0 if there is none. For example, `[1, 2, 4]` gives 2.
 fn without_gap(numbers: impl IntoIterator<Item = u64>) -> u8 {
     let numbers: Vec<u64> = numbers.into_iter().collect();
     small((1..).take_while(|number| numbers.contains(number)).count())
@@ -107,8 +107,8 @@ pub(super) fn read_ledger(scene: &Scene) -> u8 {
     vote.map_or(0, |vote| small(vote.target.0))
 }
 
-/// Loads the fee recipient state, and returns a closure that writes to it. Each call simulates a builder registration from a peer, in which
-/// every byte of the fee recipient is the sequence number passed to the closure.
+/// Returns the closure with which the crash test writes the fee recipient files. Calling it with `n` simulates a builder registration from
+/// a peer. Every byte of the fee recipient is `n`, so the test can tell which write reached the disk.
 pub(super) fn open_fees(scene: &Scene) -> Change<'_> {
     let membership = Membership::load(&scene.config.membership()).expect("the files are sound");
     let registrations = Registrations::trusted(Vec::new());
@@ -169,8 +169,8 @@ pub(super) fn read_builders(scene: &Scene) -> u8 {
     small(store::builders::read(&scene.data).timestamp)
 }
 
-/// Returns a test writer for the file that records who holds exit signatures. Write number `n` adds a validator whose public key bytes are
-/// all `n`.
+/// Returns the closure with which the crash test writes the record of who may hold voluntary exit signatures. Calling it with `n` adds a
+/// validator whose public key bytes are all `n`.
 pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let key = GroupKey(eth::PublicKeyBytes([number; 48]));
@@ -188,8 +188,8 @@ fn pool(scene: &Scene) -> StoredPool {
     StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
-/// Returns a test writer for the stored suggestions of cluster changes. Write number `n` stores a peer's suggestion of a builder list with
-/// timestamp `n`.
+/// Returns the closure with which the crash test stores suggested cluster changes. Calling it with `n` stores a peer's suggestion to use a
+/// builder list with timestamp `n`.
 pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
     let mut stored = pool(scene);
     Box::new(move |number| {
@@ -222,7 +222,8 @@ pub(super) fn read_proofs(scene: &Scene) -> u8 {
     without_gap(proofs.void_changes().iter().map(|id| id.0.0[0].into()))
 }
 
-/// Returns a test writer for the store of encrypted key shares. Write number `n` replaces the stored bundle with one whose content is `n`.
+/// Returns the closure with which the crash test stores a share bundle (an encrypted copy of a node's key shares). Calling it with `n`
+/// replaces the bundle with one whose content is the single byte `n`.
 pub(super) fn open_bundles(scene: &Scene) -> Change<'_> {
     let mut store = ShareBundleStore::open(&scene.data);
     Box::new(move |number| {
@@ -332,7 +333,8 @@ fn codec() -> Codec {
     Codec::new(CLUSTER.nodes.iter().map(|node| node.key.public_key()).collect(), Arc::new(spec()))
 }
 
-/// Returns a test writer for the selection proof store. Write number `n` stores a proof with validator index `n`.
+/// Opens the on-disk store of partial selection proofs, and returns the closure that the kill test calls to write to it. Called with `n`,
+/// the closure stores a proof for validator index `n`.
 pub(super) fn open_selections(scene: &Scene) -> Change<'_> {
     let codec = codec();
     let (store, _) = SelectionStore::open(&scene.data, &codec, Epoch(0));

@@ -1,4 +1,5 @@
-//! The creator's event loop. It runs until all operators have confirmed the definition, or know that setup was aborted.
+//! The event loop of the node that creates a new cluster and invites the other operators. It runs until all operators have joined and
+//! confirmed the cluster configuration, or know that setup was aborted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,23 +23,30 @@ use crate::joining::{
     AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
 };
 
-/// Capacity of the queue that reports the peer IDs of rejected connections. The creator watches it because an invitee that connects with
-/// its own node key has confirmed the configuration. An overflow is harmless, because the peer reconnects and is reported again.
+/// Capacity of the queue that reports the peer IDs of rejected connections. An overflow is harmless, because the peer reconnects and is
+/// reported again.
+///
+/// During setup, this node only accepts connections that use an invitation's key. Once an invited operator confirms the cluster
+/// configuration, its node connects for the key ceremony with its identity key instead. That connection is rejected, but reveals the
+/// confirmation.
 const REFUSED: usize = 64;
 
-/// How long the creator's node keeps serving the invitees after it fails to get its own operator's confirmation, for example because there
-/// is nobody to prompt. The invitees need this time to fetch the node list, from which they compute the verification code. The node then
-/// fails with the error.
+/// How long the node that creates a cluster keeps running if it cannot ask its own operator to confirm the cluster configuration, for
+/// example because there is nobody to prompt. It then exits with an error.
+///
+/// The invited nodes need this time to fetch the list of nodes, from which they compute the code that operators compare to verify the
+/// configuration.
 const UNDECIDED: Duration = Duration::from_secs(10);
 
-/// How long to wait for the last response to be sent before shutting down the host.
+/// How long to wait before shutting down the P2P host, so that a pending response to an invited node can still be sent.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time within which every running invitee contacts the creator's node at least once, with a request or a new connection. After an
 /// abort, the creator waits this long to hear from all of them.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// How long a node behind a router waits for its first request before it shows connectivity advice to the operator.
+/// How long a node behind a router waits for the first join request from an invited node before it shows connectivity advice to its
+/// operator.
 const SILENCE: Duration = Duration::from_secs(15);
 
 /// How often the setup deadlines are checked.
@@ -81,7 +89,7 @@ impl Creator {
     }
 }
 
-/// The creator's decision about a node that wants to join.
+/// Whether the node that is creating a new cluster accepts another node's request to join it.
 enum Admission {
     /// The node is accepted as a member of the new cluster.
     Member,
@@ -95,22 +103,23 @@ enum Admission {
 enum Next {
     /// All operators have confirmed, so the ceremony starts.
     Ceremony,
-    /// Notify these operators, who are already waiting in the key ceremony, that setup was aborted. They can only be reached through the
-    /// ceremony's network host. It uses the same port as the server for join requests, so that server must be shut down first.
+    /// Notify these operators that setup was aborted. They are already waiting in the key ceremony, so they can only be reached over the
+    /// ceremony's P2P connections. The server for join requests uses the same port, and must be shut down first.
     CallOff(BTreeSet<PeerIndex>),
 }
 
-/// The creator's in-memory state while it waits for all operators to join and confirm.
+/// The in-memory state of the node that creates a new cluster, while it waits for the invited operators to join and to confirm the cluster
+/// configuration.
 struct Gathering<'a> {
     creator: &'a mut Creator,
-    /// This node with its current addresses.
+    /// The details that this node announces to the other operators: its ENR, network addresses and nickname.
     me: Member,
     connection: &'a Connection,
     later_mapping: Option<watch::Receiver<net::Mapping>>,
     /// The operators that have confirmed the cluster configuration. The creator detects a confirmation when the operator's node connects
     /// for the ceremony with its own identity key.
     confirmed: BTreeSet<PeerIndex>,
-    /// Receives this operator's decision while the confirmation prompt is open.
+    /// Receives whether this node's operator accepts the cluster configuration. Set while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
     /// The operators last shown to the user as being waited for. The flag is true if they had yet to confirm, and false if they had yet to
     /// join.
@@ -118,19 +127,20 @@ struct Gathering<'a> {
     /// The operators that were sent the final state: either the full node list, or the reason why setup was aborted.
     informed: BTreeSet<PeerIndex>,
     last_informed: Instant,
-    /// The operators known to be aware that setup was aborted: they responded by aborting too, or were notified before this node restarted.
+    /// Operators that need no further notice that setup was aborted. Either their node acknowledged the abort by leaving the key ceremony,
+    /// or they were notified before this node restarted.
     called_off: BTreeSet<PeerIndex>,
-    /// The deadline for all operators to confirm. Set once all have joined.
+    /// The deadline for all operators to confirm the cluster configuration. Set once all have joined.
     confirmed_by: Option<Instant>,
-    /// Set if this operator can neither confirm nor decline the cluster configuration, for example because there is nobody to prompt. Holds
-    /// the resulting error and a deadline.
+    /// Set if this node's operator can neither confirm nor decline the cluster configuration, for example because there is nobody to
+    /// prompt. Holds the resulting error and a deadline.
     ///
-    /// Returning the error stops this node, but the other operators need its full node list to compute the verification code. So the error
-    /// is held back until they all have the list, or the deadline passes.
+    /// Returning the error stops this node. But the other operators first need the list of all joined nodes from it, to verify the
+    /// configuration. So the error is held back until they all have the list, or the deadline passes.
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,
-    /// When to show connectivity advice to this operator, and its text. Cleared if a join request arrives before then.
+    /// When to show advice on making this node reachable, and the text of that advice. Cleared if an invited node gets through before then.
     advice: Option<(Instant, String)>,
 }
 
@@ -160,7 +170,8 @@ impl Gathering<'_> {
         }
     }
 
-    /// Shows the unused invitations again, with updated addresses, if the router has forwarded the port since they were created.
+    /// Checks whether the router has set up automatic port forwarding for this node since the invitations were shown. Invitations contain
+    /// this node's addresses, so if it has gained a public address, shows updated versions of the unused ones.
     fn follow_router(&mut self, operator: &mut dyn Operator) -> Result<(), Error> {
         let Some(router) = &mut self.later_mapping else { return Ok(()) };
         if !router.has_changed().unwrap_or(false) {
@@ -277,11 +288,15 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// Performs one step of notifying the other operators that setup was aborted. Returns the final error once all have been notified, the
-    /// time for that has run out, or `is_stopped` says that this node must stop now.
+    /// Performs one step of notifying the other operators that setup was aborted. Operators that are still joining learn it from the
+    /// response to their next request. Those that are already waiting in the key ceremony must be told separately.
     ///
-    /// Returns `Next::CallOff` if operators that are already in the key ceremony should be notified next. That interrupts the server for
-    /// join requests, which started at `began`. So if other operators still have to be notified, the server first gets to run for `ROUND`.
+    /// Returns:
+    ///
+    /// - `None`, to keep serving join requests.
+    /// - `Next::CallOff`, to interrupt that and tell the operators in the key ceremony. If others are still uninformed, they first get two
+    ///   seconds (`ROUND`) from `began` to make a request.
+    /// - An error that ends the setup, once all have been notified, time has run out, or `is_stopped` is true.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,
@@ -350,7 +365,8 @@ impl Gathering<'_> {
         operators.iter().map(|operator| self.creator.name(*operator)).collect()
     }
 
-    /// When the next unused invitation expires, and the seconds until then. `None` if all have joined.
+    /// Returns the earliest expiry among the invitations of operators who have not joined yet, as (Unix time in seconds, seconds
+    /// remaining). Returns `None` if all have joined.
     fn next_expiry(&self) -> Option<(u32, u32)> {
         let unused = self.creator.saved.invitees.iter().filter(|invitee| invitee.member.is_none());
         let expires = unused.map(|invitee| invitee.expires).min()?;
@@ -364,7 +380,8 @@ impl Gathering<'_> {
         self.creator.saved.stopped = Some(why);
     }
 
-    /// Marks an operator as confirmed if `peer` is its node. A node only connects with its own key after its operator has confirmed.
+    /// If `peer` is the identity of an invited operator's node, records that this operator has confirmed the cluster configuration. Until
+    /// it has, its node connects with the invitation's key instead of its identity key.
     fn note_confirmation(&mut self, peer: &PeerId) {
         let is_its_key =
             |invitee: &InvitedOperator| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);

@@ -1,4 +1,5 @@
-//! The inviting side of joining a running cluster: the task in a running node that serves its operator's invitations.
+//! The inviting side of joining a running cluster. A task in the running node handles the requests of a new node that this node's operator
+//! has invited.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -26,7 +27,8 @@ use crate::joining::invitation::OF_RUNNING_CLUSTER;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, Invitation, places};
 
-/// How often the node checks the invitation file.
+/// How often the running node checks whether its operator has created or withdrawn an invitation for a new operator. `phalanx suggest`
+/// passes the invitation to the node in a file.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The backoff after a local failure, such as a disk error.
@@ -35,11 +37,11 @@ const RETRY: Duration = Duration::from_secs(10);
 const UNREACHABLE: &str = "a joining operator could not reach this node: it has no listening port, no P2P relay and no peer that can relay the connection. \
      Ask another operator to suggest the change";
 
-/// Serves a running node's invitations to joining operators. It holds the parts of the node that this needs.
+/// The task in a running node that handles requests from a new node that has been invited to join the cluster.
 pub struct Inviter {
-    /// The cluster lock.
+    /// The running cluster's current lock, which the joining node downloads. Invitations contain its hash.
     pub lock: Arc<Lock>,
-    /// The node's key.
+    /// The inviting node's private P2P identity key. Invitations contain the public key.
     pub key: NodeKey,
     /// The node's data directory, which holds the suggested cluster changes, such as adding an operator.
     pub data: DataDirectory,
@@ -47,7 +49,8 @@ pub struct Inviter {
     pub overrides_file: PathBuf,
     /// How others reach the node.
     pub connection: Connection,
-    /// The running node's P2P connections. Invitations are served over side channels on these connections.
+    /// A handle to the running node's P2P connections. Join requests from invited operators are served over a side channel on these
+    /// connections.
     pub carrier: Carrier,
 }
 
@@ -189,12 +192,15 @@ impl Inviter {
         Ok(())
     }
 
-    /// Updates the stored invitation, and returns it if it is ready for join requests.
+    /// Adds this node's addresses and relays to the stored invitation for a new operator, unless that was already done, and returns the
+    /// invitation.
     ///
-    /// A new invitation gets this node's addresses and relays. It does not become ready if there are none. An expired invitation is
-    /// deleted, unless the change that it led to is still open or was agreed.
+    /// Returns `None` in these cases:
     ///
-    /// Also returns `None` if another process has locked the stored suggestions, or if `found` is no longer the stored invitation.
+    /// - The node has no address or relay at which the new operator could reach it.
+    /// - Another process has locked `stored`, or `found` is no longer the stored invitation.
+    /// - The invitation has expired, in which case it is deleted. It does not expire while the change that adds its operator is open,
+    ///   agreed or done.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -256,10 +262,10 @@ fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
         || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
-/// Handles a join request. For the first node that uses the invitation, suggests to the operators a cluster change that adds this node. Any
-/// other node is rejected.
+/// Handles a request to join the running cluster. For the first node that uses the invitation, suggests a cluster change that adds this
+/// node. Any other node is rejected. `declines` means that the joining operator has declined, so the suggested change is withdrawn.
 ///
-/// Returns `None` if another writer has locked the stored suggestions, or if the invitation is gone.
+/// Returns `None` if another process has locked `stored`, or if the invitation is gone.
 fn admit(
     stored: &mut StoredPool,
     served: &PendingInvitation,

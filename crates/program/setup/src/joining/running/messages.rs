@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;
 
-/// The inviting node's index in the subprotocol. The only other peer is `GUEST`, the joining node.
+/// The inviting node's peer index on the two-party channel that it opens for an invitation. The other party is `GUEST`, the joining node.
 pub(super) const INVITER: PeerIndex = PeerIndex(0);
 pub(super) const GUEST: PeerIndex = PeerIndex(1);
 
@@ -18,7 +18,8 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 1 << 20 };
 
-/// Returns the subprotocol name for the invitation whose public key is `guest`.
+/// Returns the name of the channel on which the joining node talks to the inviting node. `guest` is the joining node's temporary public
+/// key, which is derived from the invitation.
 pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
     format!("invitation/{}", const_hex::encode(&guest.to_bytes()[1..9]))
 }
@@ -28,10 +29,11 @@ pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
 pub(super) enum Document {
     /// The cluster lock.
     Lock,
-    /// The signed registrations that have replaced those of the lock.
+    /// The signed builder registrations that have changed validators' fee recipients or gas limits since the cluster lock was created.
     Fees,
-    /// The record of who may hold signatures for the validators' voluntary exits. Release 0.4.0 does not respond to this request, so it is
-    /// only sent after a [`JoinResponse`] says that the record exists.
+    /// The list of who has been given signatures of the validators' voluntary exits, as far as the inviting node knows.
+    ///
+    /// Release 0.4.0 ignores requests for this document, so the joining node asks for it only if a [`JoinResponse`] says that it exists.
     ExitRecord,
 }
 
@@ -42,10 +44,13 @@ pub(super) enum Request {
     Part { document: Document, from: usize },
     /// A request to join the cluster. The response is a [`JoinResponse`]. The invitation is single-use: it admits only the first node whose
     /// ENR arrives.
+    ///
+    /// `declines` is true if the joining operator has decided not to join. The inviting node then withdraws the cluster change that would
+    /// add them.
     Join { member: Member, declines: bool },
 }
 
-/// The current state of the suggestion to add the joining operator.
+/// The response to `Request::Join`: the current state of the suggested cluster change that would add the joining operator.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct JoinResponse {
     /// The signed message that suggests adding the joining operator, followed by all signed messages about that suggestion, such as
@@ -56,8 +61,8 @@ pub(super) struct JoinResponse {
     pub(super) peers: Vec<(u8, String)>,
     /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// Whether the responding node has a record of who has received exit signatures. If so, the joining node can request it as
-    /// [`Document::ExitRecord`].
+    /// Whether the inviting node has a list of who was given signatures of the validators' voluntary exits. If so, the joining node can
+    /// download it as [`Document::ExitRecord`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_exit_record: bool,
 }

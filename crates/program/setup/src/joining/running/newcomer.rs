@@ -47,12 +47,12 @@ pub struct Newcomer {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Saved {
     invitation: String,
-    /// The suggestion to add this node, followed by all signed messages about it.
+    /// The suggested cluster change that adds this node, followed by the operators' signed responses to it, such as approvals.
     #[serde(rename = "statements")]
     messages: Vec<SignedMessage>,
     /// The peers' addresses, as (operator index, address) pairs.
     peers: Vec<(u8, String)>,
-    /// Whether this operator has confirmed the suggestion to add this node.
+    /// Whether the joining operator has confirmed the cluster change that adds its node.
     is_accepted: bool,
 }
 
@@ -106,7 +106,7 @@ impl Newcomer {
         newcomer.save().map(|()| newcomer)
     }
 
-    /// The invitation.
+    /// Returns the invitation with which this node is joining the running cluster.
     pub fn invitation(&self) -> &Invitation {
         &self.invitation
     }
@@ -197,8 +197,10 @@ impl Newcomer {
         self.invitation.valid_for().map(drop).ok_or_else(expired)
     }
 
-    /// Deletes the saved invitation, unless a ceremony has left a journal, which may hold key shares. Returns the error to show to the
-    /// operator.
+    /// Gives up on joining the cluster, and returns an error that shows `why` to the operator.
+    ///
+    /// Deletes the saved invitation and progress, unless a key ceremony has started and left its journal (write-ahead log), which may hold
+    /// key shares.
     fn end(&self, why: &str) -> Error {
         let forgotten =
             if self.directory.join(names::CEREMONY_JOURNAL).exists() { Ok(()) } else { self.forget() };
@@ -249,21 +251,22 @@ impl Admission {
         self.pool.lock()
     }
 
-    /// The node's key.
+    /// Returns the joining node's private P2P identity key.
     pub fn key(&self) -> &NodeKey {
         &self.newcomer.key
     }
 
-    /// Returns the path of the file with the verified registration overrides from the inviting node.
+    /// Returns the path of the file with the builder registrations that override those in the cluster lock. They were downloaded from the
+    /// node that invited this one, and have been verified.
     pub fn overrides_file(&self) -> PathBuf {
         self.newcomer.directory.join(names::FEE_OVERRIDES)
     }
 
-    /// Returns each validator's builder registration. Those in the overrides file, which came from the inviting node, replace those in the
-    /// cluster lock.
+    /// Returns each validator's current builder registration. This is the one in the cluster lock, unless an updated one was downloaded
+    /// from the node that invited this one.
     ///
     /// # Errors
-    /// The overrides file is corrupt.
+    /// The file of downloaded registrations is corrupt.
     pub fn registrations(&self) -> Result<BTreeMap<GroupKey, ValidatorRegistration>, Error> {
         let mut all = fees::in_lock(self.lock());
         all.extend(
@@ -272,7 +275,8 @@ impl Admission {
         Ok(all)
     }
 
-    /// Returns the record of who may hold signatures for the validators' voluntary exits, as reported by the inviting node.
+    /// Returns the record of who may already hold partial or complete signatures of the validators' voluntary exits. It comes from the
+    /// existing cluster node whose operator issued the invitation.
     ///
     /// # Errors
     /// The record's file is corrupt.
@@ -280,17 +284,18 @@ impl Admission {
         Ok(exit_record::read_file(&self.newcomer.directory.join(names::EXIT_RECORD))?)
     }
 
-    /// Returns true if this operator has confirmed the suggestion to add this node.
+    /// Returns true if the joining operator has confirmed the cluster change that adds its node.
     pub fn has_confirmed(&self) -> bool {
         self.newcomer.saved.is_accepted
     }
 
-    /// Returns the suggested cluster change that would add this node, once the inviting node has created it.
+    /// Returns the proposal to add this node to the cluster, which the existing operators have to approve. Returns `None` until the node
+    /// that issued the invitation has created the proposal.
     pub fn suggestion(&self) -> Option<&Entry> {
         self.pool.entries().first().copied()
     }
 
-    /// Records that this operator has confirmed the suggestion.
+    /// Records that the joining operator has confirmed the cluster change that adds its node.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -299,7 +304,9 @@ impl Admission {
         self.newcomer.save()
     }
 
-    /// Requests that the inviting node withdraw the suggestion, and returns the error to show to this operator.
+    /// Declines to join the cluster. Asks the node that sent the invitation to withdraw the suggested change that adds this node.
+    ///
+    /// This always ends the attempt to join, so it returns the error to show to the operator.
     pub async fn decline(&mut self) -> Error {
         let request = Request::Join { member: self.me.clone(), declines: true };
         let reported =
@@ -368,8 +375,8 @@ impl Admission {
         }
     }
 
-    /// Returns the addresses of the other operators in the new lock, and the relays. The peer indices from the current lock stay valid,
-    /// because a joining operator does not shift them.
+    /// Returns the addresses of the existing operators that remain in the cluster after this node joins, and the P2P relays to use. The
+    /// addresses are labelled with operator indices from the current cluster lock, which stay the same when an operator joins.
     pub fn peers(&self, connection: &Connection) -> (Vec<PeerAddress>, Vec<RelaySource>) {
         let Newcomer { invitation, saved, .. } = &self.newcomer;
         let inviter = self.inviter().0;

@@ -26,13 +26,15 @@ pub struct PendingInvitation {
     pub replaces: Option<u8>,
     /// When the invitation expires if unused, in Unix seconds.
     pub expires: u32,
-    /// How long the suggestion will wait for approvals, in seconds.
+    /// How many seconds the cluster's operators have to approve adding the joining operator, once the invitation has been used.
     pub lifetime_s: u64,
     /// This machine's public IP address, if known.
     pub public_ip: Option<Ipv4Addr>,
-    /// The invitation text for the joining operator, once the node has added its addresses.
+    /// The encoded invitation to send to the joining operator. It contains this node's network addresses, so it is `None` until the running
+    /// node has determined them.
     pub line: Option<String>,
-    /// The reason why the node cannot serve the invitation, if any.
+    /// Why the running node could not produce the invitation text in `line`: it has no address or relay at which a joining node could reach
+    /// it. `None` if there is no such problem.
     #[serde(rename = "obstacle")]
     pub blocker: Option<String>,
     /// The ID of the suggested cluster change that adds the joining operator. Set once the invitation has been used.
@@ -40,8 +42,11 @@ pub struct PendingInvitation {
 }
 
 impl PendingInvitation {
-    /// Creates an invitation with a new secret. `validity` is the time until the invitation expires. `lifetime` is how long the resulting
-    /// suggestion will wait for the operators' approvals.
+    /// Creates an invitation with a new secret.
+    ///
+    /// - `replaces`: the index of the operator to replace, or `None` to grow the cluster.
+    /// - `validity`: the time until the invitation expires.
+    /// - `lifetime`: how long the cluster's operators have to approve the change, once the invitation has been used.
     pub fn new(replaces: Option<u8>, validity: Duration, lifetime: Duration) -> PendingInvitation {
         let mut secret = Secret::default();
         saved::fill(&mut secret);
@@ -57,7 +62,8 @@ impl PendingInvitation {
         }
     }
 
-    /// Loads the invitation from the directory of `stored`, even if it is used or expired.
+    /// Loads the saved invitation for a new operator, even if it is used or expired. Its file is in the directory where `stored` keeps the
+    /// suggested cluster changes. Returns `None` if there is no such file.
     ///
     /// # Errors
     /// The invitation file is corrupt.
@@ -65,7 +71,8 @@ impl PendingInvitation {
         saved::load(&path(stored))
     }
 
-    /// Returns the invitation in the directory of `stored`, if it is unused and unexpired. A corrupt file counts as no invitation.
+    /// Returns the saved invitation for a new operator, if it is unused and unexpired. Its file is in the directory where `stored` keeps
+    /// the suggested cluster changes. A corrupt file counts as no invitation.
     pub fn unused(stored: &StoredPool) -> Option<PendingInvitation> {
         PendingInvitation::load(stored).ok().flatten().filter(PendingInvitation::is_unused)
     }
@@ -83,7 +90,7 @@ impl PendingInvitation {
         saved::save(&path(stored), self).map(|()| directory::give_to_owner_of_parent(&path(stored)))
     }
 
-    /// Deletes the invitation file from the directory of `stored`.
+    /// Deletes the saved invitation for a new operator. Its file is in the directory where `stored` keeps the suggested cluster changes.
     ///
     /// # Errors
     /// The file cannot be deleted.
@@ -91,7 +98,8 @@ impl PendingInvitation {
         saved::remove(&path(stored))
     }
 
-    /// Returns the cluster change with a placeholder for the joining operator, so that it can be validated in advance.
+    /// Returns the cluster change that using this invitation would suggest: adding an operator, or replacing one. The joining operator is a
+    /// placeholder, so that the change can be validated before anyone joins.
     pub fn example(&self, inviter: &NodePublicKey) -> Content {
         let record = Enr::new(&self.key(inviter), None, None).to_string();
         self.content(Newcomer { record, addresses: Vec::new() })

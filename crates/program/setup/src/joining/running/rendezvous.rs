@@ -1,7 +1,8 @@
-//! Lets reachable peers relay a joining node, the *guest*, to the node that invited it (docs/protocol/joining.md).
+//! Lets a joining node, the *guest*, reach the node that invited it through a cluster peer that acts as a relay (docs/protocol/joining.md).
 //!
-//! The inviting node lists these peers as relays in the invitation. It then asks them, over a side channel, to accept connections from the
-//! invitation's key. It repeats the request periodically, so the peers store nothing, and a restart on either side loses nothing.
+//! The inviting node lists reachable peers as relays in the invitation. It asks them to accept connections from the guest's temporary key,
+//! which is derived from the invitation. The request is repeated periodically, so the relays store nothing on disk, and a restart on either
+//! side loses nothing.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,25 +21,28 @@ use crate::Error;
 
 const SUBPROTOCOL: &str = "guests";
 
-/// A request is the guest's compressed public key, and the response is one byte.
+/// The size limits for asking a peer to relay for a joining node. The request is the joining node's compressed public key. The response is
+/// one byte, which is 1 if the peer agrees.
 const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, response_bytes: 1 };
 const ADMITTED: &[u8] = &[1];
 
-/// How long this node keeps accepting connections from a joining node, after the inviting node last asked it to relay them. The inviting
-/// node repeats that request every `QUERY_INTERVAL`.
+/// How long a relay keeps accepting a joining node's connections after the latest request to do so. The inviting node repeats that request
+/// every `QUERY_INTERVAL`.
 const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a peer must wait before asking this node to relay for a different joining node. This node accepts only a few joining nodes at
-/// once, and the previous one keeps its place for a moment. So a peer that switched faster could use up all places.
+/// After this node starts to relay for a joining node, the peer that invited it must wait this long before naming a different one.
+///
+/// Only a few joining nodes can be admitted at once, and a replaced one still counts for a moment. A peer that switched faster could
+/// therefore use up the limit.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
 const MAX_RENDEZVOUS_POINTS: usize = 2;
 
-/// Returns the configuration for a network host that opens no port of its own. Its traffic goes over the running node's connections, in a
-/// side channel called `name`.
+/// Returns the configuration for a `net::Host` that talks to `peers` without opening a port. Its traffic is multiplexed over the running
+/// node's connections (`carrier`), on a channel called `name`.
 pub(super) fn in_subprotocol(
     carrier: &Carrier,
     key: &NodeKey,
@@ -62,8 +66,8 @@ pub(super) fn in_subprotocol(
 
 /// Lets a joining node reach the node that invited it, with a cluster peer as the relay.
 ///
-/// This node plays both roles. It relays for joining nodes that a peer has invited. When it has issued an invitation itself, it asks its
-/// peers to relay.
+/// This type implements both the relay and the inviting side. As a relay, it admits joining nodes that a peer has invited. As the inviting
+/// node, it asks its peers to act as relays.
 pub(super) struct Rendezvous {
     host: Host,
     carrier: Carrier,
@@ -71,8 +75,8 @@ pub(super) struct Rendezvous {
     operators: Vec<(PeerIndex, NodePublicKey)>,
 }
 
-/// A joining node that one of this node's peers has invited. It may connect to this node until this value is dropped, which closes the side
-/// channel in `_subprotocol`.
+/// A joining node for which this node acts as a relay, at the request of the cluster peer that invited it. The joining node may connect for
+/// as long as `_subprotocol` is alive, so dropping this value revokes its access.
 struct Guest {
     key: NodePublicKey,
     _subprotocol: Host,
