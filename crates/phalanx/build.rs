@@ -8,8 +8,8 @@ use std::process::Command;
 /// The environment variable that supplies the commit when there is no repository, as in a source archive or a container.
 const VARIABLE: &str = "PHALANX_GIT_COMMIT";
 
-/// The repository's path, relative to this package. Git must not search for one, because above a source archive it could find an unrelated
-/// repository.
+/// The path of the `.git` directory, relative to this package. It is passed to git explicitly. Otherwise, in an unpacked source archive,
+/// git would search the parent directories and could find an unrelated repository.
 const REPOSITORY: &str = "../../.git";
 
 fn main() {
@@ -22,7 +22,8 @@ fn main() {
     }
 }
 
-/// Returns the commit's first seven characters, or `unknown`. Also returns the paths that change with the commit, relative to the package.
+/// Returns the first seven characters of the hash of the commit being built, or `unknown`. The hash is `named` if that is given and not
+/// blank, and otherwise git's `HEAD`. Also returns the git files that Cargo must watch to notice a new commit, relative to `package`.
 pub(crate) fn commit(named: Option<String>, package: &Path) -> (String, Vec<PathBuf>) {
     let (commit, watched) = match named.filter(|named| !named.trim().is_empty()) {
         Some(named) => (Some(named), Vec::new()),

@@ -14,7 +14,8 @@ use store::{cluster_files, directory, names};
 /// The file with the settings shared by all nodes. Its presence makes a directory a fleet.
 pub(crate) const SETTINGS: &str = "fleet.toml";
 
-/// The file that maps each cluster's name to a number, from which the node's ports are derived.
+/// The file that assigns ports to one operator's nodes in several clusters. It maps each node's directory name, which serves as the
+/// cluster's name, to a number `n`. That node's ports are `21000 + n`, `22000 + n` and `23000 + n`.
 const PORTS: &str = "fleet-ports.json";
 
 /// The subdirectory into which `fleet remove` moves the data directories of removed clusters.
@@ -118,8 +119,8 @@ impl Fleet {
         Member { name: name.to_owned(), directory: self.0.join(name) }
     }
 
-    /// Returns the operator's nodes in this fleet directory, one per cluster, sorted by cluster name. A node counts if it has a
-    /// subdirectory with node files, or an entry in `fleet-ports.json`. If `named` is not empty, returns only the nodes of those clusters.
+    /// Returns the operator's nodes, one per cluster, sorted by cluster name. These are the subdirectories of `--fleet-dir` that contain a
+    /// node's files, plus any other nodes listed in `fleet-ports.json`. If `named` is not empty, returns only the nodes of those clusters.
     pub(crate) fn members(&self, named: &[String]) -> anyhow::Result<Vec<Member>> {
         let ports = self.ports()?;
         let mut members = Vec::new();

@@ -11,11 +11,11 @@ use store::{DataDirectory, names};
 
 use crate::settings::Settings;
 
-/// The maximum number of directory entries to check. A node with 10,000 validators has about 20,000.
+/// The maximum number of entries in the data directory to check for root ownership. A node with 10,000 validators has about 20,000.
 const MOST_ENTRIES: usize = 100_000;
 
-/// Returns the ownership warning for a node that is about to start: either it runs as root in another user's directory, or root-owned files
-/// already exist.
+/// Returns a warning if a node is about to start as root in another user's data directory, or if root owns files there that the node's user
+/// cannot access. Otherwise returns `None`.
 pub(crate) fn before_start(settings: &Settings) -> Option<String> {
     let directory = settings.path("data-dir")?;
     let user = match owner(&directory) {

@@ -41,7 +41,8 @@ const CONTROL_C: u8 = 3;
 /// Returns the passphrase for reading the keystores in a directory. If none was supplied, prompts for it, but only if none of the keystores
 /// has its own password file.
 ///
-/// If only some have one, the other files may have been lost. A prompt would then leave an unattended node waiting for input.
+/// If only some have one, returns `None` without prompting. The remaining password files may have been lost, and a prompt would then leave
+/// an unattended node waiting for input.
 pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
     if let Some(passphrase) = at_hand(file)? {
         return Ok(Some(passphrase));
@@ -68,8 +69,8 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
     bail!("wrong passphrase for the keystores in {} ({ATTEMPTS} attempts)", directory.display())
 }
 
-/// Like `for_keystores`, for a command that reads several directories. A passphrase typed for an earlier directory is reused only if it
-/// also opens this one.
+/// Returns the passphrase for the keystores in `directory`, prompting if necessary as `for_keystores` does. Use this in a command that
+/// reads several directories: a passphrase typed for an earlier directory is reused only if it also opens this one.
 pub(crate) fn for_further_keystores(
     directory: &Path,
     file: Option<&Path>,

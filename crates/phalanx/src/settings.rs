@@ -82,7 +82,7 @@ impl Origin {
         }
     }
 
-    /// Returns true if the source is a config file that the operator maintains.
+    /// Returns true if the setting comes from a config file that the operator maintains.
     fn is_operators_file(&self) -> bool {
         matches!(self, Origin::File(_) | Origin::CharonFile(_) | Origin::NodeFile(_))
     }
@@ -143,7 +143,7 @@ pub(crate) struct Settings {
     /// The full subcommand path, such as `exit sign`.
     pub(crate) command: String,
     flags: Vec<Arg>,
-    /// The settings that are in effect.
+    /// The settings that are in effect for this command, taken from flags, environment variables, config files and defaults.
     pub(crate) taken: Vec<Setting>,
     /// Flags given with an empty value on the command line. They mask any value from environment variables and files.
     emptied: Vec<String>,
@@ -154,24 +154,30 @@ pub(crate) struct Settings {
     /// The defaults that a package or container image supplies, as config keys that start with [`DEFAULT_PREFIX`]. They are stored without
     /// the prefix, and apply only if no other source sets the flag.
     package_defaults: Vec<Setting>,
-    /// The listen addresses assigned to this node as part of a fleet, which is one operator's nodes in several clusters. Empty for a
-    /// standalone node.
+    /// The listen addresses that Phalanx assigned to this node, so that its ports do not clash with those of the operator's other nodes on
+    /// this machine (the fleet). Empty for a standalone node.
     fleet_ports: Vec<Setting>,
-    /// Whether the config file written by `phalanx up` tells the node to sign with its own keystores.
+    /// Whether the config file written by `phalanx up` sets `validator-keys-dir`. If so, the node signs with local keystores, rather than
+    /// leaving that to a validator client or remote signer.
     has_keystores_of_up: bool,
-    /// Whether the command starts or checks the node with the defaults of `phalanx up`, rather than those of `phalanx run`.
+    /// Whether the command starts or checks the node with the defaults of `phalanx up`, rather than those of `phalanx run`. With `up`, the
+    /// node by default listens for peers on all interfaces, and signs with the keystores in its data directory.
     is_like_up: bool,
     /// The content of `last-start.toml`.
     last_start: LastStart,
     /// The names of the flags that this start of the node has to move from `last-start.toml` into `phalanx.toml`. Release 0.7.0 remembered
     /// these flags between starts, so they are moved to keep them in effect after an upgrade.
     unmigrated: BTreeSet<String>,
-    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`. Each applies only if related settings have not changed since the
-    /// upgrade. For example, beacon node headers apply only to the same beacon nodes. They wait here until all flags, environment variables
-    /// and config files have been read.
+    /// Settings from `phalanx.toml` that are held back until all flags, environment variables and config files have been read.
+    ///
+    /// They are flags that Phalanx 0.7.0 remembered between starts, and that the upgrade moved into that file. Each applies only while
+    /// related settings are unchanged. For example, `beacon-node-headers` applies only to the same beacon nodes.
     deferred: Vec<Deferred>,
-    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, but that no longer apply. An example is the HTTP headers for beacon
-    /// nodes that have since been replaced. They are collected so that their lines can be commented out.
+    /// The settings whose lines in `phalanx.toml` should be commented out, because they no longer apply. For example, `beacon-node-headers`
+    /// stops applying when the operator switches to other beacon nodes.
+    ///
+    /// This covers only lines that Phalanx itself added when upgrading from 0.7.0, to preserve the flags that 0.7.0 remembered between
+    /// starts.
     outdated: Vec<Setting>,
     pub(crate) warnings: Vec<String>,
     /// Warnings about lines in the operator's config files that are unknown, invalid or not node settings. The node ignores those lines and
@@ -265,8 +271,11 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns the clap parser for a command line into which the settings from environment variables and config files have been merged. Its
-    /// usage text omits those merged flags, which would otherwise look required.
+    /// Prepares `command` for parsing the merged command line, in which environment variables and config file settings have already been
+    /// turned into flags.
+    ///
+    /// It stops clap from reading the environment itself. It also removes the flags from the usage line, where the added ones would look
+    /// required. `below` is the path of subcommand names from `command` to the one being run.
     fn parser(&self, command: Command, below: &[&str]) -> Command {
         let command = command.mut_args(|flag| flag.env(None::<&str>));
         match below.split_first() {

@@ -129,8 +129,8 @@ pub(crate) fn deadline(unix_seconds: u64) -> String {
     format!("{}, in {}", cluster::utc_time(unix_seconds), time_left(left))
 }
 
-/// Formats a remaining duration in words. The duration is increased by 1% first. Otherwise, one second into a week-long countdown, rounding
-/// down would already show six days.
+/// Formats a remaining duration in words. The formatter rounds down, so 1% is added first. Otherwise a seven-day countdown would show six
+/// days after only one second.
 pub(crate) fn time_left(seconds: u64) -> String {
     cluster::words::duration(seconds.saturating_add(seconds / 100))
 }

@@ -38,8 +38,8 @@ pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signatur
     results.into_iter().map(|result| result.map(|(signature, _)| signature)).collect()
 }
 
-/// Like [`verify_batch`], but also returns the hash-to-curve point of each valid claim's root. The caller can reuse these points to combine
-/// the signatures.
+/// Like [`verify_batch`], but also returns the hash-to-curve point of each valid signature's signing root. The caller can reuse these
+/// points to combine the signatures. Each of the `claims` is a signature with the public key and signing root to verify it against.
 pub fn verify_batch_with_hashes(
     claims: &[Claim<'_>],
     seed: [u8; 32],

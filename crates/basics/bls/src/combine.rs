@@ -45,7 +45,8 @@ pub struct Outcome {
 /// There are too few valid partial signatures to form the validator's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct NotEnough {
-    /// The number of shares whose partial signature is valid or still untested.
+    /// The number of key shares with a partial signature that is not known to be invalid. This includes signatures that were never
+    /// verified.
     pub usable: u8,
     /// The number of shares needed to sign (the threshold).
     pub needed: u8,
@@ -113,7 +114,7 @@ struct Combination<'a> {
     quorums: BTreeMap<Vec<ShareIndex>, Option<Quorum>>,
 }
 
-/// A combined signature that is not yet verified, with the index of its task.
+/// A combined signature that is not yet verified. `task` is the index of the batch item (one validator's message) that it belongs to.
 struct Candidate {
     task: usize,
     signature: min_pk::Signature,

@@ -90,7 +90,7 @@ impl Commitment {
         if points.is_empty() { Err(Error::Empty) } else { Ok(Commitment(points)) }
     }
 
-    /// Returns the points, starting with the point of the constant coefficient.
+    /// Returns the public key (a curve point) of each of the committed polynomial's coefficients, starting with the constant term.
     pub fn points(&self) -> &[PublicKey] {
         &self.0
     }

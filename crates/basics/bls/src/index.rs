@@ -8,7 +8,7 @@ use std::num::NonZeroU8;
 pub struct ShareIndex(NonZeroU8);
 
 impl ShareIndex {
-    /// Returns the index with this number, or `None` for zero.
+    /// Returns the index of the key share with this one-based number, or `None` for zero.
     pub const fn new(number: u8) -> Option<ShareIndex> {
         match NonZeroU8::new(number) {
             Some(number) => Some(ShareIndex(number)),

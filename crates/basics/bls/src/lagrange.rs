@@ -51,14 +51,15 @@ impl Lagrange {
         Lagrange::Wide { weights: weights.take(count).collect() }
     }
 
-    /// Multiplies each point by its weight, and returns the sum. This is an alias of [`Self::interpolate`], for weights that are not
-    /// Lagrange coefficients, such as those from `powers_of`.
+    /// Multiplies each point by the corresponding weight in `self`, and returns the sum. This is the same computation as
+    /// [`Self::interpolate`]. Use this name if the weights are not Lagrange coefficients, for example if they are the powers 1, x, x², and
+    /// so on.
     pub(crate) fn weighted_sum<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         self.interpolate::<C>(points)
     }
 
-    /// Evaluates a polynomial at the x-coordinate that the weights were computed for. `points` holds the polynomial's known values, and
-    /// must be in the same order as the weights.
+    /// Evaluates a polynomial at the x-coordinate that these Lagrange coefficients were computed for. `points` holds the polynomial's known
+    /// values, and must be in the same order as the coefficients.
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
@@ -69,8 +70,8 @@ impl Lagrange {
         }
     }
 
-    /// Whether the polynomial through `points` has the value `claimed` at x. Here x is the coordinate that these weights were computed for.
-    /// This check needs no division, so it is cheaper than interpolating.
+    /// Whether interpolating `points` with these Lagrange coefficients would give `claimed`. This check needs no division, so it is cheaper
+    /// than interpolating.
     pub(crate) fn passes_through<C: Curve>(&self, points: &[C::Affine], claimed: &C::Affine) -> bool {
         // Check that Σ weightᵢ·pointᵢ − denominator·claimed is the identity. For `Lagrange::Wide`, the denominator is 1.
         let mut points = points.to_vec();
@@ -135,7 +136,7 @@ impl Quorum {
     }
 }
 
-/// Returns the shares' x-coordinates.
+/// Returns each key share's number, which is its x-coordinate on the secret sharing polynomial.
 pub(crate) fn numbers(shares: &[ShareIndex]) -> Vec<u8> {
     shares.iter().map(|share| share.number()).collect()
 }
@@ -156,7 +157,8 @@ pub(crate) fn wide_weights(target_x: u8, known_xs: &[u8]) -> Vec<Scalar> {
         .collect()
 }
 
-/// Returns the Lagrange weights as integers over their least common denominator, or `None` if any integer is too large.
+/// Returns the Lagrange weights that give a polynomial's value at x = `target` from its values at the x-coordinates `places`. The result is
+/// the weights' numerators and their least common denominator, or `None` if any of these integers is too large.
 fn small_weights(target: u8, places: &[u8]) -> Option<(Vec<i64>, i64)> {
     let mut fractions = Vec::with_capacity(places.len());
     let mut common_denominator: i64 = 1;

@@ -21,12 +21,14 @@ pub struct Proof {
     /// The Schnorr challenge: a hash of the prover's share number, the public key of its secret, and the public nonce. It keeps the proof
     /// from being reused for another prover or key.
     pub challenge: [u8; 32],
-    /// The response to the challenge. Only someone who knows the secret can compute this response.
+    /// The Schnorr response: nonce + secret × `challenge`. The secret is the value of the prover's polynomial at 0, and only someone who
+    /// knows it can compute the response.
     pub response: [u8; 32],
 }
 
 impl Polynomial {
-    /// Proves knowledge of this polynomial's value at 0. `commitment` must be this polynomial's own commitment.
+    /// Proves knowledge of this polynomial's value at 0. `commitment` must be this polynomial's own commitment. `dealer` is the prover's
+    /// share number, and the proof is valid only for that number.
     ///
     /// `randomness` must be fresh, because two proofs with the same nonce reveal the secret.
     ///

@@ -26,15 +26,15 @@ pub struct Explanation {
     /// Advice on how to fix the error. Each line is a sentence, or a phrase that starts in lower case, and has no trailing full stop.
     #[serde(rename = "remedies")]
     pub help_lines: Vec<String>,
-    /// What failed, such as a file or a listening port, for callers to match on. It is boxed so that errors which contain an explanation
-    /// stay small.
+    /// What failed, such as a file or a listening port. Callers use it to choose an exit code or to add more specific help. It is boxed so
+    /// that errors which contain an explanation stay small.
     pub about: Box<About>,
 }
 
 /// The subject of a failure. Callers match on it to choose an exit code or to add more specific help.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum About {
-    /// This file or directory cannot be used.
+    /// The error is about the file or directory at this path, which cannot be used.
     File(PathBuf),
     /// The slashing ledger was not found at this path.
     MissingLedger(PathBuf),
@@ -42,7 +42,7 @@ pub enum About {
     TakenPort,
     /// The node's status could not be fetched from the monitoring address.
     MissingStatus,
-    /// Any other failure.
+    /// A failure that none of the other variants describes.
     Other,
 }
 

@@ -190,7 +190,7 @@ impl SignedAggregateAndProof {
         (message, signature)
     }
 
-    /// The aggregator.
+    /// Returns the index of the validator that made and signed this aggregate.
     pub fn aggregator_index(&self) -> ValidatorIndex {
         either!(&self.0, inner => inner.message.aggregator_index)
     }

@@ -23,7 +23,7 @@ use crate::{CommitteeIndex, Epoch, Root, SignatureBytes, Slot, ValidatorIndex};
     Deserialize,
 )]
 pub struct Checkpoint {
-    /// The epoch.
+    /// The epoch whose start this checkpoint marks.
     pub epoch: Epoch,
     /// Root of the last block at or before the epoch's first slot.
     pub root: Root,

@@ -68,8 +68,8 @@ pub struct BuilderEntry {
     pub auth: SignedBuilderRequestAuth,
     /// The keys that may sign this builder's bids. An empty list allows any key.
     pub builder_pubkeys: List<PublicKeyBytes, ENTRIES_MAX>,
-    /// How much of a payment promised inside the execution payload counts towards this builder's bid, in Gwei. The chain does not enforce
-    /// such a payment, so this is the most that the proposer trusts the builder to pay.
+    /// The most that the proposer trusts this builder to pay inside the execution payload, in Gwei. The chain does not enforce such a
+    /// payment, so it counts towards the builder's bid only up to this limit.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
     /// The minimum value of this builder's bid, in Gwei.

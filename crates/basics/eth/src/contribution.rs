@@ -50,7 +50,7 @@ impl SyncCommitteeContribution {
         Ok(contribution)
     }
 
-    /// The slot.
+    /// Returns the slot of the sync committee messages that were aggregated.
     pub fn slot(&self) -> Slot {
         either!(&self.0, inner => inner.slot)
     }

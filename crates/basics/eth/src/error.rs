@@ -18,10 +18,10 @@ pub enum DecodeError {
     /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
-    /// A cluster node has blinded a block (kept the execution payload to itself), and the result is not valid for the block's fork.
+    /// A locally built block was stripped of its execution payload for the cluster's consensus, and its payload metadata
+    /// (`EnvelopeSummary`) is wrong for the fork.
     ///
-    /// From Gloas on, the block must be self-built and come with an `EnvelopeSummary`, which describes the payload. Before Gloas, it must
-    /// have no summary.
+    /// From Gloas on, the metadata is required, and the block must be self-built. Before Gloas, the metadata must be absent.
     #[error("the block does not match its payload metadata")]
     NotOwnPayload,
     /// A value exceeds a size limit of the chain's preset.
@@ -90,7 +90,7 @@ pub enum SpecError {
     /// A fork is scheduled before its predecessor.
     #[error("the beacon node's config/spec schedules {fork} before {before}")]
     ForksOutOfOrder {
-        /// The fork that is scheduled too early.
+        /// The fork that is scheduled to activate earlier than its predecessor, `before`.
         fork: Fork,
         /// The preceding fork, which should activate first.
         before: Fork,

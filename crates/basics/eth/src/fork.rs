@@ -32,7 +32,8 @@ pub enum Fork {
 pub(crate) enum AttestationForm {
     /// One attestation can cover several committees (EIP-7549).
     Electra,
-    /// The same encoding as in Electra, but with a different hash tree root (EIP-7688).
+    /// Attestations have the same SSZ encoding as in Electra. Their hash tree root differs, because EIP-7688 makes them progressive
+    /// containers.
     Gloas,
 }
 
@@ -41,7 +42,8 @@ pub(crate) enum AttestationForm {
 pub(crate) enum BlockForm {
     /// Electra's format: the block contains its execution payload, and is published with one KZG proof per blob.
     Electra,
-    /// Blocks are published with one proof per blob cell.
+    /// Fulu's format: the block is the same as in Electra, but is published with one KZG proof per PeerDAS cell instead of one per blob
+    /// (EIP-7594).
     Fulu,
     /// The payload is separate from the block (EIP-7732).
     Gloas,
@@ -121,7 +123,7 @@ impl Fork {
         }
     }
 
-    /// The containers that the fork uses for blocks.
+    /// Returns the block format that this fork uses. Fails for forks before Electra, which are not supported.
     pub(crate) fn blocks(self) -> Result<BlockForm, UnsupportedFork> {
         match self {
             Fork::Phase0 | Fork::Altair | Fork::Bellatrix | Fork::Capella | Fork::Deneb => {
@@ -139,7 +141,7 @@ impl Fork {
         self >= Fork::Gloas
     }
 
-    /// Whether this fork is newer than the latest fork whose blocks this release can sign.
+    /// Whether this fork's blocks are too new for this release to sign, because the fork comes after the latest supported one.
     pub fn has_newer_blocks(self) -> bool {
         let mut newer = Fork::ALL.into_iter().rev().take_while(|fork| fork.supported().is_err());
         newer.any(|fork| fork == self)

@@ -24,10 +24,12 @@ use crate::{
 
 /// An unsigned block. It stores the SSZ bytes, which are validated once, and is cheap to clone. A proposal has one of three forms:
 ///
-/// - Full: it has the payload and blobs (`BlockContents`). From Gloas on, a block never contains its payload, so the self-built payload is
-///   stored next to the block.
-/// - Blinded, with the payload held by a builder. From Gloas on, this is just the `BeaconBlock`.
-/// - [Blinded by the cluster node that built it](Proposal::blind), with the payload held by that node. This is possible in any fork.
+/// - Full: it has the payload and blobs (`BlockContents`).
+/// - Blinded by a builder, which keeps the payload.
+/// - [Blinded by the cluster node that built it](Proposal::blind), which keeps the payload.
+///
+/// From Gloas on, a block never contains its payload, but all three forms still exist. A full proposal then stores its self-built payload
+/// next to the block, and a builder's proposal is just the `BeaconBlock`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
@@ -60,7 +62,8 @@ pub struct ProposalParts {
     pub is_self_built: bool,
     /// Whether the payload that the block commits to can be published. Always true before Gloas, where the payload is part of the block.
     pub has_payload: bool,
-    /// Whether the blobs of the accompanying payload are missing from this proposal (Gloas).
+    /// Whether this proposal includes a self-built execution payload (Gloas), but not that payload's blobs. The blobs are not signed, so
+    /// they may stay with the node that built the block.
     pub lacks_blobs: bool,
     /// The root of the payload envelope that accompanies a self-built block (Gloas).
     pub own_payload_root: Option<Root>,
@@ -129,8 +132,9 @@ struct Form {
 }
 
 impl Form {
-    /// Returns the container type that the proposal has once it is signed. The type only changes in Gloas: a signed block is published
-    /// without its payload, so it always counts as blinded.
+    /// Returns the form (preset, fork and `blinded` flag) that a proposal of this form has once it is signed.
+    ///
+    /// In Gloas, `blinded` becomes true, because a signed block never includes its payload. In other forks, nothing changes.
     fn signed(self) -> Form {
         Form { blinded: self.blinded || self.fork.blocks() == Ok(BlockForm::Gloas), ..self }
     }
@@ -310,8 +314,8 @@ impl Proposal {
         self.parts.own_payload_root.map(|root| OwnPayload::of(self, root))
     }
 
-    /// Returns the root of the self-built payload's envelope, which is the object that the proposer signs. The root is known even if
-    /// another node holds the payload.
+    /// Returns the root of the `ExecutionPayloadEnvelope` that the proposer signs for a locally built payload (Gloas). The root is still
+    /// known after the proposal has been blinded. Returns `None` before Gloas, and for a builder's payload.
     pub fn own_payload_root(&self) -> Option<Root> {
         self.parts.own_payload_root
     }
@@ -341,8 +345,8 @@ impl Proposal {
     /// Returns the proposal in the form that goes into a `SignedProposal`.
     ///
     /// - A full Gloas proposal loses its payload, which is published separately.
-    /// - A locally built block whose payload was removed by `blind` becomes an ordinary blinded block, as a validator client would return
-    ///   it. It no longer records that a cluster node holds the payload, so `is_payload_held` returns false.
+    /// - A locally built block whose payload a cluster node has already removed loses its `is_payload_held` flag. It then looks like any
+    ///   other blinded block.
     /// - Any other proposal is unchanged, including a full block before Gloas.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
@@ -418,7 +422,7 @@ impl SignedProposal {
         &self.proposal
     }
 
-    /// The signature.
+    /// Returns the proposer's signature over the block. It is not verified here.
     pub fn signature(&self) -> SignatureBytes {
         self.signature
     }

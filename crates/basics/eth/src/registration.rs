@@ -54,7 +54,7 @@ pub struct ValidatorRegistration {
     Deserialize,
 )]
 pub struct SignedValidatorRegistration {
-    /// The registration.
+    /// The signed data, which tells builders the validator's fee recipient and gas limit.
     pub message: ValidatorRegistration,
     /// The validator's signature over `message`, in the [`registration_domain`].
     pub signature: SignatureBytes,

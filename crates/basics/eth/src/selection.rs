@@ -18,7 +18,7 @@ const TARGET_AGGREGATORS: u64 = 16;
 /// A selection proof for attestation aggregation, as exchanged between a validator client and its middleware, and between cluster nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize)]
 pub struct BeaconCommitteeSelection {
-    /// The validator.
+    /// The index of the validator that `selection_proof` belongs to. The proof determines whether this validator is an aggregator.
     pub validator_index: ValidatorIndex,
     /// The slot, whose root ([`slot_root`]) is signed in the [`SelectionProof`](crate::DomainType::SelectionProof) domain.
     pub slot: Slot,
@@ -53,7 +53,7 @@ pub struct AggregatorQuery {
     pub committees_at_slot: u64,
     /// The slot, whose root ([`slot_root`]) is signed in the [`SelectionProof`](crate::DomainType::SelectionProof) domain.
     pub slot: Slot,
-    /// The signature over the slot.
+    /// The validator client's partial selection proof: its signature over `slot`, made with its key share.
     pub slot_signature: SignatureBytes,
 }
 

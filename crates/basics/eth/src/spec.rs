@@ -37,7 +37,7 @@ pub struct ScheduledFork {
     pub epoch: Epoch,
     /// The fork's version.
     pub version: Version,
-    /// The fork.
+    /// Which fork this is, such as Electra or Fulu.
     pub fork: Fork,
 }
 
@@ -59,9 +59,9 @@ pub struct NewerFork {
     "the chain forks to {name} at epoch {epoch}, and this release cannot sign its blocks: upgrade before then"
 )]
 pub struct ForkWithoutBlocks {
-    /// The first epoch of the fork.
+    /// The activation epoch of the fork whose blocks this release cannot sign.
     pub epoch: Epoch,
-    /// The fork's name, in lower case.
+    /// The lower-case name of the fork whose blocks this release cannot sign.
     pub name: String,
 }
 

@@ -52,7 +52,7 @@ pub struct SyncCommitteeMessage {
     Deserialize,
 )]
 pub struct SyncAggregatorSelectionData {
-    /// The slot.
+    /// The slot in which the validator may be selected to aggregate sync committee messages.
     pub slot: Slot,
     /// The subcommittee.
     pub subcommittee_index: SubcommitteeIndex,

@@ -20,21 +20,22 @@ pub struct Config {
     pub role: Role,
     /// Whether to stop a leader from getting two turns in a row, with which it could stall consensus forever.
     ///
-    /// A proposal extends its round. That uses up the time of some later rounds, so their leaders are skipped, and the same leader may be
-    /// next again. If so, this setting shortens the extension by one round length, which gives another leader a turn. Round 1 is never
-    /// shortened.
+    /// When a proposal arrives, its round's deadline is extended. Later rounds whose deadlines pass in the meantime are skipped, which can
+    /// bring the rotation back to the same leader. In that case, this setting cuts the extension by one round length, so that another
+    /// leader is next. Round 1 is never cut.
     ///
     /// Nodes need not agree on the setting, because a node also leaves a round once f + 1 others have left it.
     pub shortens_repeated_turns: bool,
 }
 
-/// Determines the leader of each round. Any n consecutive rounds have n different leaders. Callers rely on this to conclude that one of f +
-/// 1 rounds had an honest leader.
+/// Determines the leader of each round. In a cluster of n nodes, any n consecutive rounds have n different leaders. Callers rely on this:
+/// with at most f Byzantine nodes, one of any f + 1 consecutive rounds has an honest leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderOrder {
-    /// The leader is peer (offset + round) mod n, as in Charon.
+    /// The peers lead in turn, as in Obol's Charon client. The leader's index is (`offset` + round) modulo the number of peers.
     Rotating {
-        /// The rotation's starting offset. It varies between instances, so that the first leader changes.
+        /// The number added to the round to get the leader's index. It varies from one duty's consensus to the next, so that the first
+        /// leader changes.
         offset: u64,
     },
 }
@@ -77,13 +78,11 @@ impl Config {
         }
     }
 
-    /// Returns when `round` times out under the timer for slow networks.
+    /// Returns when `round` times out under the timer for slow networks: at the normal deadline of the next round whose number is a
+    /// multiple of a fixed period, or its own if it is one.
     ///
-    /// That timer ends rounds in groups. Every round in a group gets the normal deadline of the group's last round, so the first can use
-    /// the time of the whole group.
-    ///
-    /// The group size is `LEAST_SLOW_ROUNDS`, rounded up to whole rotations of the leaders. One more round is then added, so that each
-    /// group starts with the next leader.
+    /// The period is at least `LEAST_SLOW_ROUNDS`. It is one more than a multiple of the number of nodes, so that each of these long rounds
+    /// has a different leader than the one before.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -22,7 +22,7 @@ pub enum Input {
     Skip {
         /// The node that wants to skip ahead to `round`: this node, or a peer authenticated by its connection.
         from: PeerIndex,
-        /// The round to skip to.
+        /// The later round that `from` wants to enter without waiting for the current round to time out.
         round: Round,
     },
     /// Delivers a message for this instance. The caller must have verified the signatures of the message and of its justification. This
@@ -36,12 +36,12 @@ pub enum Input {
     Verdict {
         /// The hash of the value that was checked.
         value: Hash,
-        /// Whether this node would sign the value.
+        /// True if this node finds the proposed `value` valid and would sign it, and false if it rejects it.
         accept: bool,
     },
-    /// Marks a value as invalid, and stops it from delaying consensus. A leader's proposal normally doubles its round's timeout, even if
-    /// the proposed value is invalid. A proposal of this value does not, so the round ends at its normal deadline. A later
-    /// [`Input::Verdict`] on the same value replaces this input.
+    /// Marks a value as invalid, and stops it from delaying consensus. A leader's proposal normally doubles its round's timeout to leave
+    /// time for voting, even if the value is rejected. A proposal of a dismissed value does not, so the round ends at its normal deadline.
+    /// Accepting or rejecting the value later with [`Input::Verdict`] cancels the dismissal.
     Dismiss(Hash),
     /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
     /// too, but has no proof to send to others.
@@ -50,8 +50,8 @@ pub enum Input {
     Connected(PeerIndex),
     /// Turns the slow timer on or off, for networks that are too slow for the normal round length.
     ///
-    /// The slow timer lets one round run for as long as several normal ones. The node then skips the rounds whose time it has used, so it
-    /// enters the next round together with the nodes on the normal timer.
+    /// With the slow timer, the node stays in one round while nodes on the normal timer go through several. It then jumps ahead to the
+    /// round that they are entering.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

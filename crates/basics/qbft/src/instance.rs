@@ -26,7 +26,8 @@ use crate::{
 /// 3. Before passing [`Input::Receive`], verify the signatures of the message and of its justification, and that both belong to this
 ///    instance.
 /// 4. Execute the outputs of each [`step`](Instance::step) in order. Sign each [`Output::Broadcast`] and immediately pass it back as
-///    [`Input::Receive`]. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
+///    [`Input::Receive`]. On [`Output::Check`], validate the proposed value, and report the result with [`Input::Verdict`] or
+///    [`Input::Dismiss`].
 /// 5. After every step, read [`deadline`](Instance::deadline) again, and pass [`Input::Tick`] at that time.
 /// 6. Keep the instance after it decides, so that it can send the proof to peers that are behind. Drop it when the duty expires.
 /// 7. Optionally, use [`Input::Skip`] to ask the peers to end a round before its deadline. If you do, resend this node's [pending skip
@@ -34,9 +35,11 @@ use crate::{
 ///
 /// # What the instance guarantees
 ///
-/// - It outputs [`Output::Decide`] at most once. If at most f peers are Byzantine, all honest peers that decide have the same value.
-///   [`Input::Follow`] adopts a decision without proof, so this holds only if it is passed a value that an honest peer has decided.
-/// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value regardless of the verdict.
+/// - It outputs [`Output::Decide`] at most once. If fewer than a third of the peers are Byzantine, all honest peers that decide have the
+///   same value. [`Input::Follow`] adopts a decision without proof, so this holds only if it is passed a value that an honest peer has
+///   decided.
+/// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value even if the caller has not
+///   accepted it.
 /// - No message from a peer can make it fail or panic.
 #[derive(Clone, Debug)]
 pub struct Instance {
@@ -57,7 +60,8 @@ pub struct Instance {
     /// time for voting on it.
     doubled: bool,
     has_slow_timer: bool,
-    /// The latest PREPARE quorum that this node saw for its then-current round (`pr` and `pv` in the IBFT paper).
+    /// The latest quorum of PREPAREs that this node saw, with its round and value (the prepared round `pr` and prepared value `pv` in the
+    /// IBFT paper). A quorum counts only if this node saw it while in that round.
     prepared: Option<Prepared>,
     /// The justified proposal (PRE_PREPARE) with the highest round so far. After round 1, a proposal is justified by a quorum of
     /// ROUND_CHANGEs, which proves that a quorum has left the earlier rounds.
@@ -95,10 +99,10 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The caller rejected the value with `Input::Dismiss`, so that it cannot delay consensus. A round in which this value is proposed ends
-    /// at its normal deadline.
+    /// The caller rejected the value with `Input::Dismiss`. This is like `Rejected`, except that a proposal of the value does not extend
+    /// its round's deadline.
     ///
-    /// Any other proposal normally extends its round, even if the value is `Rejected`, because this node may just be behind and accept the
+    /// A proposal normally does extend the deadline, even if its value is `Rejected`, because this node may just be behind and accept the
     /// value later.
     Dismissed,
 }
@@ -168,7 +172,7 @@ impl Instance {
 
     /// Returns when the current round ends. Returns `None` before the start, after the decision, and for an observer.
     ///
-    /// Any step can change the deadline. After a step, it is always later than that step's `now`.
+    /// Any call to `step` can change the deadline. Afterwards, the deadline is always later than the `now` passed to that call.
     pub fn deadline(&self) -> Option<Time> {
         if !self.started || self.decided || self.config.role != Role::Voter {
             return None;
@@ -179,7 +183,7 @@ impl Instance {
         Some(self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
     }
 
-    /// Whether [`Input::SlowTimer`] has enabled the slow timer, which gives rounds more time on slow networks.
+    /// Whether rounds currently get extra time, for a network that is too slow for the normal round length. Set with [`Input::SlowTimer`].
     pub fn has_slow_timer(&self) -> bool {
         self.has_slow_timer
     }

@@ -66,7 +66,7 @@ pub const fn counts(peers: usize, justifications: usize, values: usize) -> Resul
 pub enum Excess {
     /// The frame is too long.
     Bytes {
-        /// The frame's size in bytes.
+        /// The size of the whole encoded consensus message, in bytes.
         have: usize,
         /// The maximum frame size in bytes.
         limit: usize,
@@ -88,9 +88,9 @@ pub enum Excess {
     },
     /// The message carries more consensus values than `max_values` allows. A value is the data to agree on, such as a block.
     Values {
-        /// The number of values in the message.
+        /// The number of values (data to agree on, such as blocks) that the consensus message carries.
         have: usize,
-        /// The maximum number of values that this message may carry.
+        /// The maximum number of values (data to agree on, such as blocks) that the rejected consensus message was allowed to carry.
         limit: usize,
     },
 }

@@ -102,7 +102,8 @@ pub struct Message {
     pub value: Option<Hash>,
     /// In a ROUND_CHANGE the last round in which the sender prepared a value; 0 if there is none.
     pub prepared_round: u64,
-    /// In a ROUND_CHANGE the value that the sender prepared.
+    /// In a ROUND_CHANGE, the hash of the last value for which the sender saw a quorum of PREPAREs. `None` if there is no such value, and
+    /// in other kinds of message.
     pub prepared_value: Option<Hash>,
     /// The signed messages that justify this one. They carry no justification of their own.
     pub justification: Vec<Message>,
@@ -144,13 +145,14 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// Converts the draft into a message signed by `source`. `wire` holds the signed bytes.
+    /// Converts this unsigned message into a `Message` from `source`. The caller does the signing, and passes the encoded, signed message
+    /// as `wire`.
     pub fn signed(self, source: PeerIndex, wire: Arc<[u8]>) -> Message {
         let Draft { kind, round, value, prepared_round, prepared_value, justification } = self;
         Message { kind, source, round, value, prepared_round, prepared_value, justification, wire }
     }
 
-    /// Creates a draft that carries a value, as every kind but ROUND_CHANGE does.
+    /// Creates an unsigned message that refers to `value`. Use it for any kind of message except ROUND_CHANGE, which has no such value.
     pub(crate) fn of_value(kind: Kind, round: Round, value: Hash, justification: Vec<Message>) -> Draft {
         Draft { kind, round, value: Some(value), prepared_round: 0, prepared_value: None, justification }
     }

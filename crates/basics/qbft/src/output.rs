@@ -7,16 +7,20 @@ use crate::{Draft, Hash, Kind, PeerIndex, Round};
 pub enum Output {
     /// Sign this draft, send it to every peer, and immediately feed it back as [`Input::Receive`](crate::Input::Receive).
     Broadcast(Draft),
-    /// Sign this and send it to one peer. It may repeat an earlier broadcast.
+    /// Sign the message and send it only to the given peer. It may be a copy of a message that this node has already broadcast.
     Send(PeerIndex, Draft),
-    /// Notify every peer that this node wants to skip ahead to the given round. The message is unsigned, and is not fed back to this node.
+    /// Notify every peer that this node wants to enter the given round without waiting for the current one to time out. Unlike a broadcast,
+    /// this request is not signed, and the caller does not pass it back to the instance as an input.
     Skip(Round),
-    /// Validate the proposed value, and respond with `Input::Verdict` or `Input::Dismiss`. This node sends a PREPARE for the value only
-    /// once the caller has accepted it. Emitted once per value.
+    /// Asks the caller to validate a proposed value. Emitted once per value. This node sends no PREPARE for the value until the caller
+    /// accepts it.
+    ///
+    /// The caller accepts or rejects it with `Input::Verdict`. It can instead reject it with `Input::Dismiss`, which also denies the round
+    /// the extra time that a proposal normally earns.
     Check {
         /// The hash of the value that a leader proposed, which the caller must validate.
         value: Hash,
-        /// The round in which the value was first proposed.
+        /// The round of the first proposal of `value` that this node handled. Leaders of later rounds may propose the same value again.
         round: Round,
     },
     /// The instance has decided. Emitted once, and final.
@@ -60,7 +64,8 @@ pub enum Cause {
     Timeout,
     /// The round's leader sent a proposal which proves that a quorum has entered the round.
     Proposal,
-    /// f + 1 peers sent a ROUND_CHANGE for this round or a later one.
+    /// The node entered the round to catch up with its peers. At least f + 1 of them sent a ROUND_CHANGE for that round or a later one,
+    /// where f is the number of faulty nodes tolerated.
     RoundChanges,
     /// The node entered the round early, because a quorum asked to skip ahead to it or to a later round. Such skip requests are an
     /// extension to QBFT that avoids waiting for the round timer.
@@ -74,7 +79,7 @@ pub enum Missing {
     Proposal,
     /// The round timed out before this node had accepted the leader's proposal. The node was still validating it, or had rejected it.
     Verdict,
-    /// A quorum of PREPAREs.
+    /// The round timed out while the node was still waiting for a quorum of PREPAREs.
     Prepares,
     /// The node was still waiting for a quorum of COMMITs.
     Commits,
@@ -91,13 +96,13 @@ pub struct Fault {
 
 /// The rules a message can break.
 ///
-/// A signature does not cover the justification. So the signer is to blame for an invalid justification only if it delivered the
-/// message itself. Any other peer may have changed the justification.
+/// A message's signature does not cover its justification (the earlier messages attached as evidence), so a peer that forwards the message
+/// can alter that part. Blame the signer for an invalid justification only if the message came directly from the signer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// The signer is not a member of this cluster.
     UnknownPeer,
-    /// The message is missing its value.
+    /// The message has no `value`, the hash of the data to agree on. Every kind of message except ROUND_CHANGE needs one.
     NoValue,
     /// The message is a proposal for a round that another peer leads.
     NotLeader,
@@ -111,6 +116,7 @@ pub enum FaultKind {
     UnjustifiedRoundChange,
     /// A DECIDED without its quorum of COMMITs.
     UnjustifiedDecided,
-    /// A valid proof of a different decision. More than f peers must be Byzantine, but the sender may be honest.
+    /// The message validly proves a decision for a different value than the one that this node has seen decided. The cluster must then have
+    /// more Byzantine peers than QBFT tolerates, but the sender may be honest.
     ConflictingDecision,
 }

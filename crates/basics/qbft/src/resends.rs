@@ -24,7 +24,8 @@ impl Resends {
         Resends { resent: vec![Resent::default(); peers] }
     }
 
-    /// Returns whether to reply to `peer`'s ROUND_CHANGE for `round` with the proof of the decision. If so, counts the reply.
+    /// Returns whether to send the proof of the decision to `peer`, which has asked to move to `round`. A peer gets the proof at most
+    /// `MAX_RESENDS` times, and only for a higher round than last time. A true result counts towards that limit.
     pub(crate) fn grant(&mut self, peer: PeerIndex, round: Round) -> bool {
         let resent = &mut self.resent[usize::from(peer.0)];
         let granted = round.number() > resent.last_round && resent.count < MAX_RESENDS;

@@ -8,14 +8,15 @@ use crate::{Round, Time};
 
 /// Computes round deadlines. All nodes in a cluster must use the same timer, including those that run Obol's Charon client.
 ///
-/// The timer starts at `anchor`, when the duty is due, and not when this node is ready. So all nodes change rounds and leaders together.
-/// Round r ends at `anchor` + r × `round_ms`. Deadlines are absolute, so a late node passes several rounds at once.
+/// Deadlines count from `anchor`, when the duty is due, so all nodes change rounds together. A node that starts late skips the rounds that
+/// are already over.
 ///
-/// A justified proposal *doubles* its round's timeout, to leave time for voting. For example, round 3 then ends when round 6 would have
-/// ended. If it fails, rounds 4 to 6 have already expired, and round 7 is next.
+/// - Round r normally ends at `anchor` + r × `round_ms`.
+/// - Once its leader's justified proposal arrives, it ends at `anchor` + 2r × `round_ms`, to leave time for voting.
 ///
-/// With four nodes, rounds 3 and 7 have the same leader, so a Byzantine leader could get two turns in a row.
-/// [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
+/// For example, an extended round 3 ends at the deadline of round 6, so round 7 is next. With four nodes, rounds 3 and 7 have the same
+/// leader. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) stops a Byzantine leader from getting two turns in a
+/// row this way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: the start time of its slot, plus the duty's offset within the slot. Round deadlines are counted from this

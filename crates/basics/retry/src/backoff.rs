@@ -60,8 +60,8 @@ impl Backoff {
     }
 }
 
-/// Extends `delay` to the endpoint's `requested` `Retry-After`. If that would leave no time for another attempt, extends it only to half of
-/// the time `left`.
+/// Returns the delay before a retry: the longer of `delay` and the endpoint's `Retry-After` (`requested`, capped at `MAX_RETRY_AFTER`).
+/// `left` is the time until the request's deadline. If the `Retry-After` would use up all of that time, half of `left` takes its place.
 pub fn with_retry_after(delay: Duration, requested: Option<Duration>, left: Duration) -> Duration {
     let requested = requested.unwrap_or_default().min(MAX_RETRY_AFTER);
     if requested < left { delay.max(requested) } else { delay.max(left / 2) }

@@ -6,29 +6,30 @@ use std::time::Duration;
 /// request earns one token, so ten requests pay for one retry.
 const COST: u64 = 10;
 
-/// The extra tokens that the retry budget earns when a retry or hedged request succeeds. Behind a load balancer with a dead replica, a
-/// request may fail twice before a retry succeeds. Without this bonus, such requests would exhaust the budget.
+/// The bonus that the retry budget (a token bucket) earns when a retry or hedged request succeeds, on top of a refund of the tokens spent.
+/// Behind a load balancer with a dead replica, it is normal for a request to fail twice before it succeeds. Without the bonus, those
+/// retries would exhaust the budget.
 const FOR_SUCCESS: u64 = 3 * COST;
 
 /// The retry budget, a token bucket, regains one token per this interval. Each new request also earns a token. But a node with one
 /// validator sends so few requests that they alone would take days to refill the bucket.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// Limits repeated retries. A request's second or later retry or hedge is denied if it would take the endpoint's token debt above this
-/// value. That caps the load from a permanent failure, such as a key that a signer does not have.
+/// How many tokens of an endpoint's retry budget (a token bucket) any retry may use: enough for 20 retries. Beyond that, only a request's
+/// first retry is allowed, up to `FOR_FIRST`. A duplicate of a pending request counts as a retry.
 ///
-/// Each retry or hedged request adds `COST` tokens to the debt. Time and new requests pay the debt off. First retries have a higher limit,
-/// `FOR_FIRST`.
+/// This caps the load from a permanent failure, such as a key that a signer does not have.
 const FOR_ANY: u64 = 20 * COST;
 
-/// Limits first retries. Each retry or hedged request adds tokens to the endpoint's debt, which time and new requests pay off. A request's
-/// first retry or hedge is denied if it would take the debt above this value.
+/// How many tokens of an endpoint's retry budget (a token bucket) may be used by requests' first retries: enough for 30 retries at `COST`
+/// tokens each. A duplicate of a pending request counts as a retry.
 ///
-/// Later retries stop at a lower debt (`FOR_ANY`). That keeps some budget for first retries, which are enough for most transient faults.
+/// Second and later retries stop at the lower limit `FOR_ANY`. That keeps a reserve for first retries, which are enough for most transient
+/// faults.
 const FOR_FIRST: u64 = 30 * COST;
 
-/// The retry budget for block requests, in tokens. Each retry or hedge (a duplicate of a pending request) costs `COST` tokens. This budget
-/// is separate, so that a failing block request cannot use up the attestations' retries.
+/// The capacity of each endpoint's retry budget (a token bucket) for block requests. Each retry or hedge (a duplicate of a pending request)
+/// costs `COST` tokens. This budget is separate, so that a failing block request cannot use up the attestations' retries.
 const FOR_BLOCKS: u64 = 40 * COST;
 
 /// A request's priority for retries. Block requests are retried more aggressively, from a separate budget.
@@ -44,7 +45,8 @@ pub enum Priority {
 pub(crate) struct Budget {
     spent: u64,
     spent_on_blocks: u64,
-    /// The total number of retry tokens credited so far for elapsed time, at one per `TRICKLE` interval.
+    /// The retry budget is a token bucket that regains one token each time the `TRICKLE` interval passes. This counts the tokens regained
+    /// that way so far, so that no interval is credited twice.
     trickled: u64,
 }
 

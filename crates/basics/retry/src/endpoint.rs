@@ -11,21 +11,21 @@ use crate::queue::Queue;
 /// computed in advance, because it depends on the outcome of other requests to the same endpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hedged copies (duplicates) of a pending `Priority::Block` request are sent on a timer. All other hedges wait for a sign that
-/// the request was lost, such as a later request getting its response first.
+/// How many duplicates (hedges) of an unanswered block request are sent just because time has passed. Blocks are too urgent to wait for a
+/// sign that the request was lost, as all other duplicates do.
 ///
-/// For a request that asks a signer to sign a block, the last timed copy goes out at about the slot's attestation deadline.
+/// For a request to sign a block, the last of these duplicates goes out at about the slot's attestation deadline.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many hedged copies (duplicates) of a pending request are sent with exponential backoff. The backoff avoids overloading an endpoint
-/// that is slow but will still respond in time.
+/// How many duplicates (hedges) of an unanswered request are sent with exponential backoff. The backoff avoids overloading an endpoint that
+/// is slow but will still respond in time.
 ///
-/// Once this many copies have gone unanswered, a slow response would be too late anyway. So further copies skip the backoff, but still obey
-/// the other limits, such as the retry budget.
+/// After that many, a slow response would come too late, so the only hope is that a new duplicate gets through. Further duplicates skip the
+/// backoff, but still obey the other limits, such as the retry budget.
 const SPARSE_HEDGES: u32 = 3;
 
-/// How long an endpoint counts as slow after a slow response. This spans two epochs, because a signer with a single validator gets only one
-/// request per epoch.
+/// How long an endpoint counts as slow after a response that took more than twice the `hedge_after` delay. This spans two epochs, because
+/// the endpoint may be a remote signer with a single validator, which gets only one request per epoch.
 const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
 /// The parameters for retrying and hedging one request.
@@ -33,7 +33,8 @@ const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 pub struct RetryPolicy {
     /// The kind of request. Requests of one kind are assumed to take about equally long, and to wait in the same queue at the endpoint.
     pub kind: &'static str,
-    /// How aggressively the request is retried, and which retry budget it uses.
+    /// How aggressively the request is retried. It also selects which of the endpoint's two retry quotas is charged: the one for block
+    /// requests, or the one for all others.
     pub priority: Priority,
     /// The minimum time to wait before sending a hedged request.
     pub hedge_after: Duration,
@@ -61,11 +62,12 @@ pub enum Try {
 pub enum Next {
     /// Send the retry or hedge (a duplicate of the pending request) now. Its cost has already been taken from the endpoint's retry budget.
     Send,
-    /// Send a new duplicate (hedge) of the request now, because the latest one appears lost: a later request got its response first.
+    /// Send a new duplicate of the pending request now, and cancel its earlier duplicates, which count as failed. Keep the original request
+    /// open. The retry budget has already been charged.
     ///
-    /// Cancel the earlier duplicates, which count as failed, but keep the main attempt open. The retry budget has already been charged.
+    /// This is returned when the latest attempt seems lost, because the endpoint has already responded to a request that was sent after it.
     Replace,
-    /// Send nothing yet, and check again at this time.
+    /// Send nothing yet, and check again at this time. Like the `now` arguments, it is measured from an arbitrary fixed start.
     WaitUntil(Duration),
     /// Do not send the retry or hedged copy, now or later. Either it would come after the request's deadline, or the endpoint has confirmed
     /// that it already has the original request, so a copy cannot help.
@@ -92,10 +94,11 @@ struct Request {
     /// True if the endpoint is known to have received this request, because it rejected a second copy (a hedge) as a duplicate. Further
     /// copies cannot help then.
     is_known_to_endpoint: bool,
-    /// True if no other request of the same kind was open when this one started.
+    /// True if no other request with the same `RetryPolicy::kind` was in progress when this one started. Its response time then measures
+    /// the endpoint's latency, without time spent queued behind such requests.
     was_alone: bool,
     failures: u32,
-    /// How many hedged copies were sent.
+    /// How many duplicates (hedges) of this request were sent while it was waiting for a response.
     hedges: u32,
     /// When the backoff after the latest failure ends.
     backoff_until: Duration,
@@ -217,13 +220,14 @@ impl EndpointState {
         Some(latest.at + interval)
     }
 
-    /// Records that the endpoint rejected a hedged copy as a duplicate. This shows that the endpoint received the original request, so
-    /// further copies cannot help.
+    /// Records that the endpoint rejected a second copy (a hedge) of the pending request `id` as a duplicate. This shows that the endpoint
+    /// received the original request, so further copies cannot help.
     pub fn note_rejected_hedge(&mut self, id: RequestId) {
         self.requests.get_mut(&id).expect("the request is open").is_known_to_endpoint = true;
     }
 
-    /// Records that the given attempt received the response.
+    /// Records that the endpoint responded to the request `id`. `by` says which copy of the request got the response: the main attempt, or
+    /// a duplicate (hedge).
     pub fn note_response(&mut self, id: RequestId, by: Try, now: Duration) {
         let request = &self.requests[&id];
         let RetryPolicy { kind, priority, .. } = request.policy;
@@ -282,8 +286,8 @@ impl EndpointState {
 
     /// Decides whether to retry a failed request now.
     ///
-    /// While all requests of a kind are failing, only one of them is retried per interval, which is enough to detect a recovery. This makes
-    /// the retry budget last while an endpoint restarts.
+    /// While all requests with the same `RetryPolicy::kind` are failing, only one of them is retried per interval, which is enough to
+    /// detect a recovery. This keeps them from using up the endpoint's retry quota while it restarts.
     pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();

@@ -18,31 +18,31 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 /// The factor is large, so that probes add little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// How many duplicates of pending requests (hedges) are sent at a constant interval, once an endpoint has repeatedly lost requests.
-/// Normally each duplicate doubles the wait before the next. But at such an endpoint, silence more likely means another lost request than a
-/// stall.
+/// How many duplicates of pending requests are sent without backoff, once an endpoint has repeatedly lost requests. Normally each duplicate
+/// doubles the wait before the next, to avoid adding load to a stalled endpoint. But after repeated losses, a missing response is more
+/// likely another loss, which a duplicate can fix.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
-/// How long to remember that the endpoint lost a request. A request counts as lost if a duplicate of it got a response while the original
-/// was still pending.
+/// How long to remember that the endpoint lost a request. If it loses another within this time, a limited number of resends skip the
+/// backoff. A request counts as lost if a resent copy gets a response first.
 ///
-/// This spans two epochs, because the endpoint may be a remote signer with a single validator, which gets only one request per epoch.
+/// This spans two epochs, because a remote signer with a single validator gets only one request per epoch.
 const LOSS_MEMORY: Duration = Duration::from_secs(800);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
-    /// An estimate of the endpoint's response time, used to decide how soon to resend a pending request.
+    /// An estimate of how long the endpoint takes to respond, used to decide how soon to resend a pending request.
     ///
-    /// While requests overlap, this is the longest wait for the next response. When a request runs alone, this is reset to that request's
-    /// latency.
+    /// A request that ran alone resets this to its latency. While requests overlap, this grows to the longest time for which a request was
+    /// pending and the endpoint sent no response at all.
     pub(crate) longest_gap: Duration,
     /// The earliest time for the next hedge (a duplicate of a pending request). Applies while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// The current interval between probes: duplicates of pending requests, sent to an endpoint that has stopped responding.
+    /// The current interval between probes. A probe is a duplicate of a pending request, sent to an endpoint that has stopped responding.
     ///
     /// Each probe doubles the interval, unless the endpoint has recently lost several requests. Each response resets it to a multiple of
-    /// the endpoint's response time. While it is still `None`, `MAX_PROBE_INTERVAL` is used.
+    /// the endpoint's response time. It is `None` at first, and `MAX_PROBE_INTERVAL` is then used instead.
     probe_interval: Option<Duration>,
     /// How many more times a pending request may be resent without exponential backoff.
     ///
@@ -68,7 +68,8 @@ impl Queue {
         self.next_try_at = None;
     }
 
-    /// Records a lost request: a duplicate (hedge) got the response while the original was still pending.
+    /// Records that a request seems to have been lost, for example on a dropped connection. The evidence is that a duplicate got a response
+    /// while the original was still pending.
     pub(crate) fn note_lost_request(&mut self, now: Duration) {
         // A single loss is ordinary, such as a connection that a router has dropped.
         self.steady_intervals = if self.remembers_loss(now) { STEADY_INTERVALS_AFTER_LOSS } else { 0 };

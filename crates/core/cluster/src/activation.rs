@@ -18,12 +18,13 @@ const UNNAMED_GAS_LIMIT: u64 = 30_000_000;
 pub struct ActivationMessages {
     /// The deposits, by ascending amount.
     pub deposits: Vec<DepositMessage>,
-    /// The builder registration.
+    /// The unsigned registration that tells block builders the new validator's fee recipient and gas limit.
     pub registration: ValidatorRegistration,
 }
 
 impl Definition {
-    /// Returns the unsigned deposits and builder registration for the new validator at `position`.
+    /// Returns the unsigned deposits and builder registration for a new validator. `position` is its zero-based index among the cluster's
+    /// validators.
     ///
     /// # Errors
     /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].
@@ -69,7 +70,8 @@ impl Definition {
     /// [`Definition::deposits_to_sign`].
     ///
     /// If one deposit is enough, returns the smallest such amount. Otherwise returns the definition's partial amounts in ascending order,
-    /// as many as are needed. If all of them together may still not activate the validator, the largest is listed once more at the end.
+    /// as many as are needed. If paying them all could still leave the effective balance below 32 ETH, the list ends with an extra deposit
+    /// of the largest amount.
     ///
     /// The order matters because the effective balance rises only once the balance exceeds it by more than 1.25 ETH. Depositing 1 ETH and
     /// then 31 ETH activates a validator, but 31 ETH and then 1 ETH leaves its effective balance at 31 ETH.

@@ -1,4 +1,4 @@
-//! Builds the files of a node's directory in memory. The CLI writes them to disk.
+//! Builds a node's cluster lock file, node key file and deposit data files in memory. The CLI writes them to the node's directory.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,9 +25,11 @@ const READ_ONLY: u32 = 0o444;
 const PRIVATE: u32 = 0o600;
 
 impl Lock {
-    /// Returns the files for the node with this key: the lock, the node key, and the deposit files for the lock's last `new` validators.
-    /// Older validators' deposits are omitted, because an operator who submits a deposit file pays every deposit in it. The `custody` crate
+    /// Returns the files for the node with this key: the cluster lock, the node key, and the deposit data files. The `custody` crate
     /// creates the keystores.
+    ///
+    /// `new` is the number of newly created validators, which come last in the cluster lock. Only their deposits are included. Submitting a
+    /// deposit data file sends ETH for every entry, so older validators would be funded again.
     pub fn artefacts(&self, key: &NodeKey, network: &Network, new: usize) -> Vec<Artefact> {
         let key = Artefact::new("charon-enr-private-key", PRIVATE, key.to_text().as_bytes().to_vec());
         let lock = Artefact::new("cluster-lock.json", READ_ONLY, self.to_json());

@@ -20,8 +20,8 @@ pub const KEYS_MAX: usize = 4;
 /// The maximum length of a listed builder's URL, in characters.
 pub const URL_MAX: usize = 255;
 
-/// The maximum size, in bytes, of the data that a proposer signs in its bid request. That data is usually the builder's host name, which
-/// has at most 253 bytes.
+/// The maximum size, in bytes, of `Builder::data`, which identifies a builder in the bid requests that a proposer signs. It is usually the
+/// builder's host name, which has at most 253 bytes.
 pub const DATA_MAX: usize = 255;
 
 /// The upper limit for a builder's `trusted_gwei`, the payment per block that the cluster accepts on the builder's promise alone. The limit
@@ -34,8 +34,9 @@ pub const TRUSTED_GWEI_MAX: u64 = 10_000_000_000_000;
 pub struct Builder {
     /// Where the beacon node sends the request: to the builder, or to a sidecar such as MEV-Boost.
     pub url: String,
-    /// Identifies the builder in the bid requests that a proposer signs. It is the builder's host name, unless the builder requires
-    /// something else. If `url` points to a sidecar such as MEV-Boost, the sidecar uses this data to decide where to forward the request.
+    /// The bytes that a proposer signs in each bid request, to show which builder the request is for. They are the builder's host name,
+    /// unless the builder requires another value. If `url` points to a sidecar such as MEV-Boost, the sidecar uses them to decide where to
+    /// forward the request.
     #[serde(with = "const_hex::serde")]
     pub data: Vec<u8>,
     /// The keys with which the builder signs its bids. If empty, the beacon node accepts a bid signed by any key.
@@ -52,8 +53,8 @@ pub struct Builder {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BuilderList {
-    /// When an operator suggested this list to the others, in Unix seconds. 0 marks the placeholder that is used until the operators have
-    /// agreed on their first list.
+    /// When an operator suggested this builder list to the other operators, in Unix seconds. 0 means that the operators have not agreed on
+    /// any builder list yet.
     pub timestamp: u64,
     /// The builders to request bids from. May be empty even after the operators have agreed on a list.
     pub builders: Vec<Builder>,
@@ -137,7 +138,8 @@ impl Builder {
 }
 
 impl BuilderList {
-    /// Returns true if the operators have agreed on this list, and false if it is the placeholder for "no list yet".
+    /// Returns true if the cluster's operators have agreed on this list of block builders. Returns false for the default list (`timestamp`
+    /// 0), which is used until they agree on their first one.
     pub fn is_agreed(&self) -> bool {
         self.timestamp > 0
     }

@@ -48,9 +48,9 @@ pub struct Definition {
     pub deposit_amounts: Vec<u64>,
     /// The consensus protocol the cluster prefers; may be empty (v1.9 and later).
     pub consensus_protocol: String,
-    /// The gas limit of pre-signed builder registrations (v1.10 and later).
+    /// The gas limit in the builder registrations that are signed when the validators are created (file format v1.10 and later).
     pub target_gas_limit: u64,
-    /// Whether validators have compounding (0x02) withdrawal credentials (v1.10 and later).
+    /// Whether validators have compounding (0x02) withdrawal credentials (file format v1.10 and later).
     pub compounding: bool,
     /// The stored hash of the configuration that operators sign: all fields except ENRs and signatures.
     pub config_hash: Root,
@@ -63,7 +63,8 @@ pub struct Definition {
 pub struct Creator {
     /// The creator's wallet address.
     pub address: AddressText,
-    /// The creator's wallet signature over the configuration. Empty if unsigned.
+    /// The creator's wallet signature over the definition's `config_hash`, which covers all fields except ENRs and signatures. Empty if
+    /// unsigned.
     pub config_signature: Vec<u8>,
 }
 
@@ -119,7 +120,7 @@ impl Definition {
         Network::from_fork_version(self.fork_version)
     }
 
-    /// The addresses of the validator at position `validator`.
+    /// Returns the fee recipient and withdrawal address of the validator at the zero-based position `validator`.
     pub fn addresses_of(&self, validator: usize) -> Option<&ValidatorAddresses> {
         match &self.addresses {
             Addresses::Shared(addresses) => Some(addresses),

@@ -18,7 +18,8 @@ const UPWARD_THRESHOLD: u64 = 5 * GWEI_PER_ETH / 4;
 /// The version of the staking deposit CLI whose file format is used.
 const DEPOSIT_CLI_VERSION: &str = "2.7.0";
 
-/// The deposit amounts in Gwei, ascending and without duplicates; the defaults if none are given.
+/// Validates the `given` deposit amounts, and returns them in Gwei, ascending and without duplicates. If none are given, returns the
+/// defaults: 1 and 32 ETH, or 1, 8, 32 and 256 ETH for a compounding (0x02) validator.
 pub(crate) fn amounts(given: &[u64], compounding: bool) -> Result<Vec<u64>, Error> {
     let default: &[u64] = if compounding { &[1, 8, 32, 256] } else { &[1, 32] };
     if given.is_empty() {
@@ -38,7 +39,7 @@ pub(crate) fn amounts(given: &[u64], compounding: bool) -> Result<Vec<u64>, Erro
 /// The balance of a validator that is not active yet, in Gwei.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Balance {
-    /// The actual balance, in Gwei.
+    /// The validator's exact balance in Gwei, as opposed to its effective balance.
     pub actual: u64,
     /// The effective balance, in Gwei. It must reach 32 ETH for activation. It rises in whole ETH, and only once the actual balance exceeds
     /// it by more than 1.25 ETH. So depositing 1 ETH on top of 31 does not raise it.

@@ -30,7 +30,8 @@ impl TypedMessage<'_> {
         keccak(&[&[0x19, 0x01], &domain_separator(chain_id), &self.struct_hash()])
     }
 
-    /// Signs with the key of a wallet.
+    /// Signs this message's EIP-712 digest with a wallet's private key. Wallets and nodes both use secp256k1 keys, so they share the type
+    /// `NodeKey`.
     pub fn sign(&self, chain_id: u64, wallet: &NodeKey) -> [u8; SIGNATURE_LENGTH] {
         wallet.sign(&self.digest(chain_id))
     }

@@ -95,7 +95,8 @@ impl fmt::Debug for Enr {
     }
 }
 
-/// Returns the record at the start of this ASCII text. The record's first bytes encode its length.
+/// Returns the base64 ENR at the start of `text`, without any text that follows it. `text` must be ASCII, and start just after the `enr:`
+/// prefix. The record's RLP header gives its length.
 fn first_record(text: &str) -> Result<&str, EnrError> {
     let head =
         URL_SAFE_NO_PAD.decode(text.get(..4).ok_or(EnrError::Incomplete)?).map_err(|_| EnrError::Base64)?;

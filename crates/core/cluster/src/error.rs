@@ -46,7 +46,7 @@ pub enum Error {
     /// A wallet's signature is missing or wrong.
     WalletSignature { what: WalletSignature },
 
-    /// The files to merge differ in more than signatures.
+    /// Two copies of a cluster definition cannot have their wallet signatures merged, because they also differ in other fields.
     OtherDefinition,
     /// The key generation algorithm is unknown.
     KeyAlgorithm(String),
@@ -102,7 +102,8 @@ pub enum Error {
     AddressChecksum(String),
     /// Expected either no wallet addresses, or one per operator.
     WalletCount { found: usize, nodes: usize },
-    /// The new cluster has wallet addresses for its operators, but none for its creator.
+    /// Wallet addresses were given for a new cluster's operators, but not for the author of its cluster definition (the creator). If the
+    /// operators sign the definition, the creator must sign it too.
     NoCreator,
     /// Expected either no node addresses, or one per node.
     EndpointCount { found: usize, nodes: usize },
@@ -372,7 +373,7 @@ impl Explain for EnrError {
 /// the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredHash {
-    /// The hash of the configuration that operators sign.
+    /// The file's `config_hash` field, which operators sign. It covers the whole cluster definition except ENRs and signatures.
     Config,
     /// The file's `definition_hash` field. It covers the whole cluster definition, including the operators' ENRs and signatures.
     Definition,
@@ -400,9 +401,9 @@ impl fmt::Display for StoredHash {
 /// signatures with their Ethereum wallets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WalletSignature {
-    /// The creator's signature of the configuration.
+    /// The signature of the cluster definition's author (its creator) over `config_hash`, the hash of the cluster's settings.
     Creator,
-    /// The config signature of the operator at this position.
+    /// An operator's signature over `config_hash`, the hash of the cluster's settings. Holds the operator's zero-based position.
     OperatorConfig(usize),
     /// The ENR signature of the operator at this position.
     OperatorEnr(usize),

@@ -16,7 +16,8 @@ pub enum ClusterFile {
     Lock(Box<Lock>),
 }
 
-/// Detects a lock by its `cluster_definition` field, which definitions do not have.
+/// The one JSON field that is parsed to tell the two kinds of file apart. A cluster lock file embeds its definition as
+/// `cluster_definition`, whereas a cluster definition file has no such field.
 #[derive(Deserialize)]
 struct Mark {
     cluster_definition: Option<IgnoredAny>,

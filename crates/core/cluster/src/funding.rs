@@ -21,7 +21,8 @@ use eth::{DepositData, Hash32, Slot};
 use crate::deposit::{self, Balance};
 use crate::{Error, GroupKey, Lock};
 
-/// How many slots a head may lag behind the clock. The current slot's block may not have arrived yet, and the previous slot may be empty.
+/// How many slots a beacon node's head may lag behind the clock and still be trusted for deposit advice. The current slot's block may not
+/// have arrived yet, and the previous slot may be empty.
 pub const MAX_HEAD_AGE: u64 = 2;
 
 /// A validator that is in the beacon chain's validator registry.
@@ -49,8 +50,8 @@ pub struct Observation {
 }
 
 impl Observation {
-    /// Returns true if the head is verified and recent enough to reflect the latest deposits. A head in the future means that one of the
-    /// clocks is wrong.
+    /// Returns true if the beacon node's head is not optimistic, and is recent enough to reflect the latest deposits. Returns false for a
+    /// head more than one slot in the future, which means that one of the clocks is wrong.
     pub fn is_fresh(&self) -> bool {
         let allowed = self.present.0.saturating_sub(MAX_HEAD_AGE)..=self.present.0.saturating_add(1);
         self.is_verified && allowed.contains(&self.head.0)
@@ -72,14 +73,14 @@ impl Observation {
 pub enum NodeState {
     /// The node is not connected, or has not yet reported which lock it runs.
     Absent,
-    /// The node runs a different lock, and may not have the new validators' key shares.
+    /// The node's cluster lock differs from the one that lists the validators to be funded, so the node may not have their key shares.
     OtherLock,
     /// The node runs the cluster lock that lists the validators to be funded, but reports that it cannot perform its duties.
     Unable,
     /// The node uses the same cluster lock as the one being funded, but does not report whether it can perform its duties. This happens if
     /// it leaves signing to an external validator client, or runs software other than Phalanx.
     Unreported,
-    /// The node runs this lock, and reports that it can perform its duties.
+    /// The node uses the cluster lock that lists the validators to be funded, and reports that it can perform its duties.
     Able,
 }
 
@@ -93,26 +94,27 @@ impl NodeState {
     }
 }
 
-/// Whether these nodes can agree on a duty and sign it.
+/// Whether enough of the cluster's nodes are ready to reach both the consensus quorum and the signing threshold. `nodes` has one entry per
+/// operator, and `NodeState::counts` decides which are ready.
 pub fn has_enough_nodes(lock: &Lock, nodes: &[NodeState]) -> bool {
     let definition = &lock.definition;
     let counted = nodes.iter().filter(|node| node.counts()).count();
     counted >= qbft::quorum(definition.operators.len()) && counted as u64 >= definition.threshold
 }
 
-/// The deposits that are still needed to activate all of a lock's validators.
+/// The result of `advise`: which deposits to make so that all validators in a cluster lock can be activated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
     /// The validators without a valid deposit.
     pub unpaid: Vec<GroupKey>,
-    /// The deposit amounts that each unpaid validator needs, in Gwei and in payment order.
+    /// The deposit amounts that each validator without a valid deposit needs, in Gwei. They must be deposited in this order.
     pub amounts: Vec<u64>,
     /// The verified deposit data from the cluster lock, for the validators that have no valid deposit yet. There is one entry per validator
     /// and distinct amount. If a validator needs two deposits of the same amount, the same entry serves for both.
     pub deposits: Vec<DepositData>,
-    /// The validators whose deposits are not enough.
+    /// The validators that have a deposit, but need another one to reach the 32 ETH effective balance for activation.
     pub top_ups: Vec<TopUp>,
-    /// The number of validators that are fully funded only once their queued deposits are credited.
+    /// The number of validators that need no further deposit, but are still waiting for the chain to credit their queued deposits.
     pub queued: usize,
     /// The validators with a queued deposit that the chain will drop because its signature is invalid.
     pub dropped: Vec<GroupKey>,
@@ -145,23 +147,25 @@ pub struct TopUp {
 /// The reason why it is not safe to make a deposit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Blocker {
-    /// No beacon node has a verified head that is at most `MAX_HEAD_AGE` slots old.
+    /// A deposit is unsafe because the chain's current state is unknown. No beacon node has a non-optimistic head that is at most
+    /// `MAX_HEAD_AGE` slots old.
     NoFreshHead,
     /// These validators have withdrawal credentials that differ from the lock's, so their stake would go elsewhere. This is permanent.
     ForeignCredentials(BTreeMap<GroupKey, Hash32>),
-    /// Beacon nodes with fresh heads disagree about the validators or their deposits.
+    /// A deposit is unsafe because beacon nodes disagree about the validators or their deposits. Only those with a recent, non-optimistic
+    /// head are compared.
     Disagreement,
     /// No beacon node with a fresh head returned the pending deposit queue.
     UnknownQueue,
     /// Too few nodes are ready to reach consensus and sign for these validators. A node counts only if it uses this cluster lock and has
     /// not reported that it cannot perform its duties.
     TooFewNodes,
-    /// The lock's deposit amounts cannot activate a validator.
+    /// The deposit amounts in the cluster lock are invalid: one is out of range, or their sum is below the 32 ETH needed for activation.
     Amounts(Error),
-    /// A validator needs a deposit, but the cluster lock has no valid deposit data or no withdrawal address for it. No problem with the
-    /// chain or the cluster's nodes stands in the way of depositing.
+    /// A validator needs a deposit, but the cluster lock has no valid deposit data or no withdrawal address for it. This is reported only
+    /// if no other blocker applies.
     ///
-    /// Holds the validators and amounts that need funding, with an empty `deposits` list.
+    /// The `Advice` still says which validators need funding, and how much. It contains no signed deposit data.
     NoDeposit(Box<Advice>),
 }
 
@@ -262,7 +266,8 @@ fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Bl
     if foreign.is_empty() { Ok(()) } else { Err(Blocker::ForeignCredentials(foreign)) }
 }
 
-/// Returns the funding state of each of the lock's validators, according to one beacon node.
+/// Returns, for each validator in the cluster lock, its withdrawal credentials and whether its deposits are enough to activate it. Uses one
+/// beacon node's view, including its queue of pending deposits.
 fn standings(lock: &Lock, observed: &Observation) -> Vec<Standing> {
     let keys = || lock.validators.iter().map(|validator| validator.group_key);
     let mut queued: BTreeMap<GroupKey, Vec<&DepositData>> = keys().map(|key| (key, Vec::new())).collect();
@@ -307,7 +312,8 @@ fn standing(
     Standing { credentials: Some(validator.withdrawal_credentials), funds, has_dropped }
 }
 
-/// Returns the lock's deposit of this amount, if the chain would accept it and the stake would go to the lock's withdrawal address.
+/// Returns the signed deposit data that the cluster lock holds for the validator at `position` and for `amount` Gwei. Returns `None` unless
+/// the chain would accept it, and the stake would go to that validator's withdrawal address in the cluster lock.
 fn signed_deposit(lock: &Lock, position: usize, amount: u64) -> Option<DepositData> {
     let validator = &lock.validators[position];
     let is_good = |signed: &DepositData| {

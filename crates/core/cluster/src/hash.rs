@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 
-/// The size of a leaf in bytes.
+/// The size of a chunk, which is one leaf of the SSZ Merkle tree, in bytes.
 const CHUNK: usize = 32;
 /// The number of levels with a precomputed all-zero subtree; enough for any tree that fits into memory.
 const DEPTHS: usize = 64;
@@ -142,8 +142,8 @@ impl HashWalker {
         self.replace_since(start, root);
     }
 
-    /// Ends a list of `count` one-chunk items with capacity `limit`, replacing all chunks since `start` with the list's root. `field` is
-    /// only used in the error.
+    /// Ends an SSZ list of `count` items with capacity `limit`. Each item must have been added as one chunk (a 32-byte Merkle leaf).
+    /// Replaces all chunks since `start` with the list's root. `field` is only used in the error.
     ///
     /// # Errors
     /// [`Error::TooLong`]: there are more than `limit` items or chunks.
@@ -161,7 +161,7 @@ impl HashWalker {
         Ok(())
     }
 
-    /// The hash of all fields.
+    /// Returns the Merkle root of all fields that were added to this hasher.
     pub fn root(mut self) -> [u8; 32] {
         self.merkleize(Mark(0));
         self.chunks[0]

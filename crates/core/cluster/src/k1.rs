@@ -72,8 +72,9 @@ impl NodeKey {
         NodePublicKey(self.0.public_key())
     }
 
-    /// Derives the key for this node's separate *visitor* libp2p identity. The node uses it to query nodes that may be running a different
-    /// cluster lock. The separate peer ID keeps such a connection from being mistaken for the node's regular one.
+    /// Derives the key for this node's second libp2p identity, the *visitor*. The node uses it for short connections that check whether
+    /// either side has missed a cluster change. The separate peer ID keeps such a connection from being mistaken for the node's regular
+    /// one.
     pub fn visitor(&self) -> NodeKey {
         NodeKey(self.0.add_tweak(&self.public_key().visitor_tweak()).expect(NO_OPPOSITE))
     }
@@ -139,8 +140,11 @@ impl NodePublicKey {
         NodePublicKey::recover(digest, signature) == Some(*self)
     }
 
-    /// Derives the public key of [`NodeKey::visitor`]. A node uses that second libp2p identity to query nodes that may be running a
-    /// different cluster lock. The separate peer ID keeps such a connection from being mistaken for the node's regular one.
+    /// Derives the public key of the node's second libp2p identity ([`NodeKey::visitor`]). It follows from the node's main public key, so
+    /// any peer can compute it.
+    ///
+    /// The node uses that identity for short connections that check whether either side has missed a cluster change. The separate peer ID
+    /// keeps them from being mistaken for its regular connection.
     pub fn visitor(&self) -> NodePublicKey {
         NodePublicKey(self.0.add_exp_tweak(&self.visitor_tweak()).expect(NO_OPPOSITE))
     }
@@ -151,7 +155,7 @@ impl NodePublicKey {
         Scalar::from_be_bytes(hash.into()).unwrap_or(Scalar::ONE)
     }
 
-    /// The execution layer address of this key, for wallets.
+    /// Returns this key's Ethereum address. It is used when the key belongs to a wallet rather than to a node.
     pub fn address(&self) -> Address {
         let hash = Keccak256::digest(&self.0.serialize_uncompressed()[1..]);
         let mut address = [0; 20];

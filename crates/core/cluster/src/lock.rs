@@ -1,4 +1,5 @@
-//! The cluster lock: the definition, the validators' keys, and the proof that every node has its shares.
+//! The cluster lock file. It holds the cluster definition (the agreed operators and settings), the validators' public keys, and the proof
+//! that every node has its key shares.
 
 mod batched;
 mod deposits;
@@ -32,7 +33,7 @@ pub struct Lock {
     pub node_signatures: Vec<Vec<u8>>,
 }
 
-/// One distributed validator.
+/// A distributed validator's entry in the cluster lock: its public keys, addresses, signed deposits and builder registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator {
     /// The validator's key on the beacon chain.

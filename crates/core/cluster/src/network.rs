@@ -20,8 +20,8 @@ pub struct Network {
     pub genesis_time: u64,
 }
 
-/// The network of `phalanx rehearsal`. Each run has its own genesis, so the genesis time here is used only as the timestamp of builder
-/// registrations.
+/// The network of the local test cluster that `phalanx rehearsal` starts. Each run has its own genesis, so the `genesis_time` here is not
+/// the chain's real start. It only fills the `timestamp` field of pre-signed builder registrations.
 pub const REHEARSAL: Network = known("rehearsal", [0, 0x72, 0x65, 0x68], [3, 0, 0, 1], 1337, 1_700_000_000);
 
 /// The networks known by name.

@@ -17,7 +17,7 @@ pub struct OperatorName {
 }
 
 impl OperatorName {
-    /// Returns the name of the operator at this zero-based position.
+    /// Returns a name that shows only the operator's zero-based position in the cluster files, such as `operator 2`.
     pub fn at(position: impl Into<usize>) -> OperatorName {
         OperatorName { position: position.into(), nickname: String::new(), peer_name: String::new() }
     }

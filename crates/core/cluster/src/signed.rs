@@ -10,8 +10,8 @@ use eth::{
 
 use crate::GroupKey;
 
-/// A message that is signed with key shares. This type holds the message, and any further fields that are needed to publish it. The
-/// signature is kept separately.
+/// The data that key shares sign for a duty, without the signature, which is kept separately. Also holds any further fields that are needed
+/// to publish the message.
 #[derive(Clone, Debug)]
 pub enum Signed {
     /// An attestation. The signature covers only `data`, and not the `validator` and `committee` indices.
@@ -70,8 +70,8 @@ pub enum Signed {
     Contribution(Arc<ContributionAndProof>),
     /// A voluntary exit.
     Exit(VoluntaryExit),
-    /// An execution payload that the proposer built itself (Gloas). The signed data is the root of the payload envelope. The variant's
-    /// `slot` field only selects the signing domain.
+    /// An execution payload that the proposer built itself (Gloas). The signature covers the root of the payload envelope. The block's slot
+    /// is stored only to select the signing domain.
     Payload {
         /// The slot of the payload's block.
         slot: Slot,
@@ -91,14 +91,17 @@ pub enum Signed {
     BuilderRequest(BuilderRequestAuth),
 }
 
-/// Identifies one signature within a duty. A validator usually signs once per duty, and so has one assignment. It has several if it is in
-/// several sync subcommittees, or sends requests to several builders.
+/// Identifies one of the signatures that a duty requires. A validator usually signs once per duty. It signs several times if it aggregates
+/// for several sync subcommittees, or requests bids from several block builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Assignment {
     /// The validator.
     pub key: GroupKey,
-    /// For sync selections and contributions, the subcommittee (docs/protocol/wire.md 5.4). For builder requests, a number that identifies
-    /// the builder. For all other messages, 0.
+    /// Tells apart one validator's signatures within a duty:
+    ///
+    /// - For sync selections and contributions, the subcommittee index (docs/protocol/wire.md 5.4).
+    /// - For a bid request to a builder, an ID derived from the hash of the request's `data`, which is usually the builder's host name.
+    /// - For all other messages, 0.
     pub subcommittee: SubcommitteeIndex,
 }
 
@@ -109,7 +112,8 @@ impl From<GroupKey> for Assignment {
 }
 
 impl Signed {
-    /// Returns the root that is used to group partial signatures of the same message (last column of docs/protocol/wire.md 3.1).
+    /// Returns the hash tree root of the signed object, before the signing domain is mixed in. Partial signatures of the same message are
+    /// grouped by this root (docs/protocol/wire.md 3.1).
     pub fn root(&self) -> Root {
         match self {
             Signed::Attestation { data, .. } => data.root(),
@@ -163,11 +167,11 @@ impl Signed {
         }
     }
 
-    /// Whether this message's signature must be withheld from peers that lack Phalanx's *fast protocol*.
+    /// Whether this message's signature may be sent only to peers that speak Phalanx's own peer protocol (the *fast protocol*).
     ///
-    /// Peers without that protocol would mishandle two messages:
+    /// Peers that speak only Charon's protocol would mishandle two messages:
     ///
-    /// - A block root without its block. They cannot decode it.
+    /// - `Signed::BlockRoot`, which has a block's root in place of the block. They cannot decode it.
     /// - A blinded block that was built locally. They would try to publish it as a builder's block, but only the node that built the block
     ///   has the payload.
     pub fn is_for_fast_peers_only(&self) -> bool {

@@ -54,8 +54,8 @@ pub enum NotJson {
     /// The file is not valid text in a supported encoding: UTF-8, or UTF-16 with a byte order mark.
     #[error(transparent)]
     Text(#[from] NotText),
-    /// The JSON error and its position. The message never quotes the file, because an operator may have passed the password file by
-    /// mistake.
+    /// The file is text, but is not valid JSON or does not have the expected structure. Holds the JSON error and its position. The message
+    /// never quotes the file, because an operator may have passed the password file by mistake.
     #[error("{0}")]
     Shape(String),
 }
@@ -75,10 +75,10 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
-/// Reads a JSON file: [`decode`], then JSON.
+/// Converts a file's bytes to text with [`decode`], and parses that text as JSON.
 ///
 /// # Errors
-/// The file is not text, not JSON, or has another shape.
+/// The file is not text, is not JSON, or does not match the structure of `T`.
 pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotJson> {
     let text = decode(bytes)?;
     serde_json::from_str(&text).map_err(|problem| match text.as_bytes() {

@@ -32,7 +32,8 @@ pub enum FormatVersion {
     V1_9,
     /// Adds the gas limit, and whether validators compound.
     V1_10,
-    /// Allows several signatures from one smart-contract wallet.
+    /// Allows each wallet signature field of a cluster definition to hold several signatures, for smart-contract wallets with several
+    /// owners.
     V1_11,
 }
 

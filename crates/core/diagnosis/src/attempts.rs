@@ -18,8 +18,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::gloas::Gap;
 use crate::history::Stall;
 
-/// The maximum number of stored results, one for each component and kind of work. A ten-node cluster with all its components has fewer than
-/// 200.
+/// The maximum number of stored success or failure records. There is one for each component and task, such as a beacon node building a
+/// block. A ten-node cluster with all its components has fewer than 200.
 const MOST_ATTEMPTS: usize = 1_024;
 
 /// A part of the system whose successes and failures are recorded, such as a beacon node or a signer. Components are identified by name,
@@ -27,7 +27,7 @@ const MOST_ATTEMPTS: usize = 1_024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Component {
-    /// The cluster as a whole, rather than any one node.
+    /// The cluster as a whole. Used for results that are not attributed to any one node, such as whether a duty was completed or missed.
     Cluster,
     /// One of this node's beacon nodes.
     BeaconNode(String),
@@ -35,9 +35,9 @@ pub enum Component {
     Signer(String),
     /// This node's validator client.
     ValidatorClient,
-    /// A node of the cluster.
+    /// A node of the cluster, identified by its peer name.
     Peer(String),
-    /// One of this node's configured builders.
+    /// One of this node's configured block builders, identified by its name.
     Builder(String),
     /// The names of all of this node's configured builders, treated as one component. A failure of this component means that a block was
     /// built without bids from some of them.
@@ -52,7 +52,7 @@ pub enum Work {
     /// The component's part in a duty of this kind. In a block proposal, for example, a beacon node's part is to build the block, and a
     /// signer's part is to sign it.
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
-    /// Publishing a block or a payload.
+    /// A beacon node's task of publishing a signed block or execution payload. The duty kind says which of the two.
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// A remote signer signing a message type that Gloas adds or changes. Holds the name of that type, such as "proposer preferences".
     Message(String),
@@ -66,9 +66,9 @@ pub enum Work {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
-    /// The duty was missed: its result is not on the chain.
+    /// The duty was missed: its result is not on the chain. The field says why.
     Missed(Miss),
-    /// A beacon node failed to build a good block.
+    /// A beacon node failed to build a block, was too slow, or built one that was empty or had the wrong fee recipient.
     Building(BuildFault),
     /// A beacon node did not accept a block or a payload.
     Publishing {
@@ -90,9 +90,10 @@ pub enum Fault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Miss {
-    /// The duty engine reported why the duty was missed. Holds the code of that `Reason`.
+    /// The duty engine, which runs this node's validator duties, reported why the duty was missed. Holds that reason's string identifier,
+    /// from `Reason::code`.
     Reason(String),
-    /// The duty got stuck at this step.
+    /// The duty never finished. Holds the step that it was waiting for, such as consensus or the peers' signatures.
     Stalled(Stall),
     /// The duty's result was published, but not included on the chain.
     LeftOut,
@@ -113,7 +114,7 @@ pub enum BuildFault {
     NoBlock,
     /// The block took too long to build: this many milliseconds.
     Slow(i64),
-    /// The block has no transactions.
+    /// The block has no transactions, so it earns no fees. This counts as a fault only on networks that always have transactions.
     Empty,
     /// The block has the wrong fee recipient.
     FeeRecipient,
@@ -157,15 +158,16 @@ pub struct Attempt {
     pub slot: Slot,
     /// How the attempt failed, or `None` if it succeeded.
     pub fault: Option<Fault>,
-    /// The number of consecutive failures before this attempt.
+    /// How many times in a row `component` had failed at `work` just before this attempt.
     pub failures_before: u8,
     /// True if `fault` is no longer reported, because the operator dismissed it or `component` is no longer in use.
     pub is_dismissed: bool,
 }
 
 impl Attempt {
-    /// Returns true if this failure should be reported to the operator. Frequent duties must fail several times in a row, because even a
-    /// healthy cluster misses one occasionally.
+    /// Returns true if this attempt failed, and the failure should be reported to the operator. Dismissed failures are not reported. Sync
+    /// committee duties, aggregations and payload attestations must fail several times in a row, because even a healthy cluster misses one
+    /// occasionally.
     pub fn is_failure(&self) -> bool {
         let tolerated = match self.work {
             Work::Duty(DutyKind::SyncMessage) => 5,
@@ -212,12 +214,13 @@ impl Attempts {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }
 
-    /// Returns the component's latest attempt at this kind of work.
+    /// Returns the latest attempt by `component` at `work`, such as a beacon node's latest attempt to build a block.
     pub fn latest(&self, component: &Component, work: &Work) -> Option<&Attempt> {
         self.0.iter().find(|attempt| attempt.component == *component && attempt.work == *work)
     }
 
-    /// Records whether `component` succeeded at `work` in `slot`. `fault` is `None` for a success.
+    /// Records whether `component` succeeded at `work` in `slot`, such as a beacon node at building a block. `fault` is `None` for a
+    /// success.
     ///
     /// Only one result is kept for each pair of `component` and `work`. The new result replaces it, unless the stored one is from a later
     /// slot.

@@ -109,8 +109,9 @@ impl Banner {
         Banner { headline, problems }
     }
 
-    /// Builds the headline and problem list for a node that runs Phalanx 0.5.0 or earlier. The status of those releases has no separate
-    /// cause for each problem, and no to-do list for the operator. Release 0.1.0 reports only whether the node is ready.
+    /// Builds the headline and problem list from the status of a node that runs Phalanx 0.5.0 or earlier. Those releases report problems
+    /// (findings) without a separate `cause` field, and report no to-do list for the operator. Release 0.1.0 reports only whether the node
+    /// is ready.
     fn of_release_without_findings(status: &NodeStatus) -> Banner {
         let NodeStatus { verdict, ready, .. } = status;
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };
@@ -154,7 +155,7 @@ impl Problem {
     }
 }
 
-/// Returns true if the cluster is down and this finding is one of the failures that caused it.
+/// Returns true if the cluster is down, and the diagnosed problem `finding` is one of the causes, such as an offline peer.
 fn is_part_of_outage(finding: &Finding, verdict: &Verdict) -> bool {
     verdict.has(Subject::Standstill)
         && match finding.key {

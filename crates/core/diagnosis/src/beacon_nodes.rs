@@ -146,11 +146,11 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     lines
 }
 
-/// Returns the layer (consensus or execution) in which the cluster would have fewer than two different clients if the client in `risk`
-/// failed. `None` if both layers would keep two.
+/// Checks whether the cluster could still meet the optional two-client rule if the client software named in `risk` failed. Under that rule,
+/// a node attests only if two different consensus clients and two different execution clients agree.
 ///
-/// This matters only for the optional two-client rule, under which a node attests only if two different clients in each layer agree. So the
-/// result is also `None` if no node has enabled that rule.
+/// Returns the layer (consensus or execution) that would be left with fewer than two clients. Returns `None` if there is no such layer, or
+/// if no node has enabled the rule.
 fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
     let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
     let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));

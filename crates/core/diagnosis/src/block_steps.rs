@@ -1,5 +1,5 @@
 //! The timeline of one block proposal on this node. It is stored with the validators' reward history, so that a missed block can be
-//! explained without a duty trace.
+//! explained without the detailed recordings that `phalanx replay` uses.
 
 use duty::{Duty, DutyKind, Reason};
 use eth::Slot;
@@ -10,7 +10,8 @@ use crate::history::Steps;
 use crate::observations::Observations;
 use crate::words::{listed, seconds};
 
-/// The timeline of a block proposal, in milliseconds from the start of its slot. Nodes are identified by name.
+/// The timeline of a block proposal, in milliseconds from the start of its slot. Also records the peer names of the cluster nodes that led
+/// consensus and signed the block.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BlockSteps {
@@ -29,14 +30,15 @@ pub struct BlockSteps {
     /// When a beacon node accepted the signed block, or when this node saw that a peer had published it. In milliseconds from the start of
     /// the slot.
     pub published_ms: Option<i64>,
-    /// The round in which the cluster agreed.
+    /// The QBFT consensus round in which the cluster agreed on which block to sign. `None` if this node saw no agreement.
     pub round: Option<u64>,
-    /// The consensus leader that first proposed the decided block. Later leaders may have re-proposed it.
+    /// The name of the cluster node that first proposed the agreed block in QBFT consensus. The leaders of later rounds may have proposed
+    /// the same block again.
     pub leader: Option<String>,
     /// The cluster node that was expected to lead consensus on this block: the first online node in the QBFT leader rotation. It differs
     /// from `leader` if another node took over.
     pub turn: Option<String>,
-    /// The nodes whose signatures have arrived.
+    /// The names of the cluster nodes whose partial signatures of the block have reached this node.
     pub signers: Vec<String>,
     /// Why the duty engine counted the block as missed, as the string from `Reason::code`. `None` if it reported no miss.
     pub reason: Option<String>,

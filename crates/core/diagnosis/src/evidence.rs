@@ -1,7 +1,7 @@
-//! Decides whether a problem is really over.
+//! Decides whether a problem is really over, so that its alert can be resolved.
 //!
-//! A finding also disappears when the node restarts and forgets it, when its source goes quiet, or when a worse problem hides it. An alert
-//! must not end for any of those reasons, so it needs positive evidence too.
+//! A problem can drop out of the diagnosis without being fixed: the node restarts and forgets it, the affected component stops reporting,
+//! or a worse problem hides it. So resolving an alert also needs evidence of recovery, such as an offline peer being connected again.
 
 use duty::DutyKind;
 use duty::beacon_nodes::Condition;
@@ -13,8 +13,9 @@ use crate::readiness::Readiness;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
-/// Returns true if the node of the operator with index `position` can sign. The node must also have run long enough for that to be
-/// reliable, because just after startup it may not have noticed its problems yet.
+/// Returns true if the node of the operator with index `position` is assessed as able to perform its duties, and does not itself report
+/// otherwise. The node must also have run for `SELF_CHECK_SLOTS` slots, because just after startup it may not have noticed its problems
+/// yet.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
     let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;

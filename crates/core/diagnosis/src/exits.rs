@@ -44,14 +44,15 @@ impl OpenExit {
         self.signers.iter().map(of_epoch).collect::<Vec<_>>().join("; ")
     }
 
-    /// Returns true if the operators signed different epochs, and no epoch has `threshold` signatures.
+    /// Returns true if the operators signed this voluntary exit with different exit epochs, and no epoch has `threshold` partial
+    /// signatures. Signatures for different epochs cannot be combined.
     pub fn is_split(&self, threshold: u64) -> bool {
         self.signers.len() > 1 && self.signers.values().all(|shares| (shares.len() as u64) < threshold)
     }
 }
 
-/// The voluntary exits that operators have signed but that are not on the chain yet, by validator. The size is bounded, because the engine
-/// limits how many exits each key share can sign.
+/// The voluntary exits that operators have signed but that are not on the chain yet, by validator. This collection needs no size limit of
+/// its own, because the duty engine already limits how many exits each key share can sign.
 #[derive(Debug, Default)]
 pub struct Exits {
     open: BTreeMap<GroupKey, OpenExit>,

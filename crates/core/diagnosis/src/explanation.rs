@@ -82,7 +82,8 @@ fn details(facts: &Facts) -> Option<Advice> {
     })
 }
 
-/// Explains which beacon node keeps this node from being ready. Uses the engine's assessment, which is more detailed than the sync status.
+/// Explains which beacon node keeps this node from being ready. Uses the condition that the duty engine tracks for each beacon node, which
+/// is more detailed than the beacon node's sync status.
 fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     if !facts.readiness.blames_beacon_node() {
         return None;
@@ -174,7 +175,8 @@ fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
     Advice::new(format!("some validators have no working signer: {}", parts.join("; ")), Step::StartSigner)
 }
 
-/// Returns the advice on which operators to contact after a restore, to find out whether the key shares were replaced since the backup.
+/// Returns the advice for a node that was restored from a backup: which operators to ask whether the cluster has replaced its key shares
+/// since that backup.
 fn whom_to_contact(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
     let with_cause = |(peer, lock): &(PeerIndex, PeerLock)| {
         let name = facts.operator(peer.0.into());

@@ -1,5 +1,5 @@
-//! The input to the diagnosis: a snapshot of a node and its cluster. Facts hold only numbers, states and names; the findings supply the
-//! wording.
+//! A snapshot of a node and its cluster, from which the node's health problems are diagnosed. It holds only numbers, states and names. The
+//! `findings` module turns these into messages for the operator.
 
 mod builders;
 mod isolation;
@@ -36,12 +36,12 @@ use crate::status::{Change, Subject};
 /// The state of the validator client's `proposer-config.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ProposerConfigState {
-    /// It matches the cluster's settings, or is not in use.
+    /// The validator client's `proposer-config.json` matches the cluster's settings, or is not in use.
     #[default]
     Fine,
     /// Phalanx recently rewrote `proposer-config.json`, so the validator client needs a restart to load it.
     Rewritten,
-    /// The file differs from the cluster's settings, or cannot be read or written.
+    /// The validator client's `proposer-config.json` differs from the cluster's settings, or cannot be read or written.
     Problem {
         /// What is wrong with `proposer-config.json`, as a message for the operator.
         cause: String,
@@ -64,10 +64,11 @@ pub struct Facts {
     pub needed: usize,
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeFacts>,
-    /// Weak points in the network routes (ways) to this node's peers: peers that are reachable only through one relay or one other peer,
-    /// and a change of this node's public IP address.
+    /// Problems with the network routes to this node's peers. Lists the peers that are reachable through only one relay or one other peer.
+    /// Also records if this node has no peers and its public IP address seems to have changed, since the peers know only the old one.
     pub ways: Ways,
-    /// True if the quorum has only just been restored, so that peers' reports may still reflect the outage.
+    /// True if the cluster has only just regained enough nodes to sign after an outage. A peer's report that it cannot sign may then still
+    /// date from the outage.
     pub is_quorum_new: bool,
 
     /// Whether this node is ready to perform validator duties and, if not, why.
@@ -80,15 +81,15 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The ongoing faults that no missed duty would reveal, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
-    /// The problems that this node has tested for since startup and found to be absent. Covers risks, such as a second node running with
-    /// this node's key, and partial beacon node failures, such as rejected builder registrations.
+    /// The problems that this node has checked for since startup and not found, such as a second node running with its key, or a beacon
+    /// node rejecting builder registrations.
     ///
-    /// This is the evidence for resolving their alerts. The mere absence of a report would not do, because a restarted node may not have
-    /// noticed the problem yet.
+    /// This list is evidence for resolving their alerts. It is not enough that a problem is no longer reported, because a restarted node
+    /// may not have noticed it yet.
     pub ruled_out: Vec<Subject>,
     /// The free space on the disk that holds the slashing protection database, if known.
     pub free_bytes: Option<u64>,
-    /// Why a backup is due.
+    /// Why the operator should make a new backup of this node, for example because it has new key shares. `None` if no backup is due.
     pub backup_need: Option<BackupNeed>,
     /// One error message for each unknown or invalid line in the operator's settings.
     pub ignored_settings: Vec<String>,
@@ -119,18 +120,18 @@ pub struct Facts {
 
     /// The start of the Gloas fork, in Unix seconds. `None` until the beacon nodes schedule it.
     pub gloas_begins: Option<u64>,
-    /// The publicly announced start of the Gloas fork, in Unix seconds, if the beacon nodes have missed that announcement. Otherwise
-    /// `None`.
+    /// The Gloas fork date that is built into this release, in Unix seconds. Set only if the beacon nodes seem outdated: they schedule no
+    /// Gloas fork, or schedule it before this date.
     ///
-    /// They have missed it if they schedule no Gloas fork, or an earlier date, which is assumed to be obsolete. A later date is accepted as
-    /// a postponement.
+    /// `None` if they schedule it for this date or later, since a later date is taken as a postponement.
     pub gloas_announced: Option<u64>,
     /// True if all tests of whether this node's setup is ready for the Gloas fork have run and passed. They cover its beacon nodes,
     /// validator client, remote signers, builders and execution client.
     pub has_passed_gloas_tests: bool,
-    /// True if a Gloas readiness test has no result yet.
+    /// True if any test of whether this node's setup is ready for the Gloas fork has no result yet.
     pub is_gloas_test_pending: bool,
-    /// The Gloas requirements that this node's components are not known to meet.
+    /// The requirements of the Gloas fork that this node's setup, such as its validator client or remote signers, has failed or could not
+    /// be tested for.
     pub gloas_gaps: Vec<Gap>,
     /// True if this node accepts builder blocks, but has no list of builders to request bids from after Gloas.
     pub are_builders_unlisted: bool,
@@ -145,7 +146,7 @@ pub struct Facts {
     pub is_in_sync_committee: bool,
     /// The number of slashed validators.
     pub slashed: usize,
-    /// The number of slashings that the operator has acknowledged.
+    /// The number of slashed validators whose slashing the operator has acknowledged, so that it no longer stops this node from signing.
     pub acknowledged: usize,
     /// The number of validators in each lifecycle stage. Empty until a beacon node has reported them.
     pub stages: Stages,
@@ -165,7 +166,7 @@ pub struct Facts {
     pub blocks: Vec<Tally>,
     /// The results of finished duties other than attestations and block proposals in recent epochs, by kind, latest first.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
-    /// Whether recent attestations show a lasting loss of rewards, and how large it is, based on what the chain paid.
+    /// Whether the validators' recent attestation rewards have been persistently below normal, and if so, by how much.
     pub earning: Earning,
     /// The latest block for which a builder paid less than its bid promised. Set only while the cluster is still configured to accept that
     /// builder's bids on trust, without a guaranteed payment.
@@ -193,7 +194,7 @@ impl Facts {
         }
     }
 
-    /// Lists the operators of the nodes that match `applies`, or returns `None` if no node does.
+    /// Returns the operator names of the nodes that match `applies`, joined as `a, b and c`. Returns `None` if no node matches.
     pub(crate) fn operators(&self, applies: impl Fn(&NodeFacts) -> bool) -> Option<String> {
         let names = crate::words::listed(
             self.nodes.iter().filter(|node| applies(node)).map(|node| node.operator.clone()),
@@ -206,10 +207,10 @@ impl Facts {
     }
 }
 
-/// A component whose latest attempt failed, and the details of that failure.
+/// The details of a failure by a component, such as a beacon node, signer or peer, in its latest attempt at a task.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// The component that failed.
+    /// What failed, such as a beacon node, a signer, a peer or the cluster as a whole.
     pub component: Component,
     /// If a beacon node failed, its index in this node's list of beacon nodes. If a peer failed, its operator index. Otherwise `None`.
     pub position: Option<usize>,
@@ -230,12 +231,15 @@ pub enum Blocker {
     KeystoresLocked,
     /// These validators were slashed, so the node has stopped signing for all validators (the slashing brake).
     Brake(Vec<ValidatorIndex>),
-    /// Peers have not yet confirmed that the node's slashing protection database is up to date (the rollback check).
+    /// Peers have not yet confirmed that the node's slashing protection database is up to date. In this rollback check, they report the
+    /// highest epochs and slot that they have seen the node sign, and the node compares those with its database.
     RollbackCheck(StartCheck),
-    /// The node was restored from a backup, and the cluster may have replaced its key shares since.
+    /// The node was restored from a backup, and is waiting to learn whether the cluster has replaced its key shares since.
     ///
-    /// With `None`, the node is still waiting for its peers to confirm that the shares are current. With `Some`, the operator must confirm
-    /// that manually, and the list has the peers that have not confirmed it.
+    /// - `Some` lists the peers that have yet to confirm that the shares are current. Either they all confirm, or the operator must do so
+    ///   manually.
+    /// - `None` means that no missing confirmation is known. The node is still in its doppelganger check, which watches for another signer
+    ///   of its validators.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
     /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
@@ -256,7 +260,7 @@ pub struct ForkDissent {
 pub struct OpenedKeystores {
     /// The number of validators whose key shares are ready to sign.
     pub ready: usize,
-    /// The total that `ready` counts towards: the number of validators in the cluster.
+    /// The total number of validators in the cluster, whether or not their keystores have been decrypted yet.
     pub all: usize,
 }
 
@@ -299,7 +303,7 @@ pub struct NodeFacts {
     pub operator: String,
     /// How long the node has been running.
     pub age: Age,
-    /// True if the node has sent its peer info to this process.
+    /// True if the peer described here has sent a report about itself to the local node since the local node started.
     pub has_reported: bool,
     /// True if this node is connected to the peer.
     pub is_connected: bool,
@@ -315,7 +319,7 @@ pub struct NodeFacts {
     /// True if the peer has reported that it cannot perform its duties. For the local node: true if its signers cannot sign for every
     /// validator.
     pub says_unable: bool,
-    /// True if the node is still starting, so it cannot be relied on to sign yet.
+    /// True if the node is still waiting for a startup step to finish, so it cannot be relied on to sign yet.
     ///
     /// A peer reports this itself. For the local node, it means that the startup check of its slashing protection database still blocks
     /// some duties, or that its validator client has not signed anything yet.
@@ -330,13 +334,13 @@ pub struct NodeFacts {
     pub last_fork_epoch: Option<Epoch>,
     /// True if the peer uses or trusts different builders than this node.
     pub has_other_builders: bool,
-    /// True if the node described here is one of those that keep the cluster from signing builder blocks. It has `builder-api` off, and
-    /// fewer than `threshold` nodes have it on.
+    /// True if the node described here has `builder-api` off, and the nodes that have it on are too few to reach the signing threshold. The
+    /// cluster then cannot sign blocks from builders.
     pub blocks_builders: bool,
     /// True if the node cannot attest because the cluster lacks client diversity. The node is configured to attest only if two different
     /// consensus clients and two different execution clients agree on the checkpoints, but the cluster has no second client.
     pub lacks_second_client: bool,
-    /// True if the peer reports that it runs Charon.
+    /// True if the peer reports that it runs Charon, Obol's distributed validator client, instead of Phalanx.
     pub runs_charon: bool,
     /// The kinds of components, such as beacon node or remote signer, that the peer reports as not known to be ready for the Gloas fork.
     pub gloas_gaps: GapKinds,
@@ -361,14 +365,14 @@ pub struct Tally {
     /// validators.
     pub expected: usize,
     /// Why some of the duty's messages, such as attestations, were missed. If there are several reasons, this is the first in `Reason`'s
-    /// sort order. `None` if no reason other than a slashed validator has been reported.
+    /// sort order. Misses by slashed validators are ignored. `None` if no other reason has been reported.
     pub reason: Option<Reason>,
     /// The step at which the duty stopped, if it did not finish.
     pub stall: Stall,
     /// True if all of the duty's attestations or sync committee messages were published, but this node is still waiting to see whether
     /// blocks include them.
     pub is_awaited: bool,
-    /// True if some signatures were published but not included on the chain.
+    /// True if some of the duty's signed messages, such as attestations, were published but not included on the chain.
     pub is_left_out: bool,
     /// True if the duty's outcome is unknown. This node did not publish all of the duty's signed messages, and could not see whether its
     /// peers published the rest.

@@ -15,7 +15,8 @@ use crate::words::Advice;
 /// The announced first epochs of Gloas. A fork can be postponed, so they serve only for warnings, and never for signing.
 const ANNOUNCED: [(&str, Epoch); 2] = [("mainnet", Epoch(505_600)), ("hoodi", Epoch(143_616))];
 
-/// Returns the advice for beacon nodes that have not scheduled Gloas for the announced date.
+/// Returns the message for an operator whose beacon node has not scheduled the Gloas fork for the expected date. That date is built into
+/// this release (`ANNOUNCED`).
 pub fn announcement_missed() -> Advice {
     Advice::new(
         "the beacon node has not scheduled Gloas for the announced date and will not follow the chain after the fork",

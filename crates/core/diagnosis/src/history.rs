@@ -14,11 +14,11 @@ use crate::status::Outcome;
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;
 
-/// The minimum number of slots with attestations to keep, however old they are. The check for missed attestations looks at a fixed number
-/// of recent duties, not at a time window.
+/// The minimum number of attestation duties (one per slot) that `History` keeps, however old they are. The check for missed attestations
+/// looks at a fixed number of recent duties, not at a time window.
 pub(crate) const KEPT_ATTESTATIONS: usize = 4;
 
-/// The kinds of duties that are shown to the operator. The other kinds are only steps of these.
+/// The kinds of duties that are shown to the operator. Supporting duties, such as signing the RANDAO reveal for a block, are left out.
 pub(crate) const KINDS: [DutyKind; 8] = [
     DutyKind::Proposer,
     DutyKind::Attester,
@@ -99,11 +99,13 @@ pub struct Steps {
     pub slashed: usize,
     /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
-    /// Identifies the duty's published messages, by validator and sync subcommittee. This keeps the counter `done` from counting a message
-    /// twice, since a message may be found on the chain before this node also publishes it.
+    /// Which of the duty's signed messages have been published, identified by validator and, where relevant, sync subcommittee. `done` is
+    /// the size of this set, and keeps its value when the set is cleared (see `is_closed_whole`).
+    ///
+    /// A set avoids counting a message twice, as when this node first finds it on chain and then also publishes it.
     pub done_assignments: BTreeSet<Assignment>,
-    /// True if the duty has ended and a beacon node accepted every signature. The per-signature set `done_assignments` is then cleared to
-    /// save memory, since it has many entries in a large cluster.
+    /// True if the duty has ended and a beacon node accepted all of its signed messages. The `done_assignments` field, which has one entry
+    /// per message, is then cleared to save memory in large clusters.
     pub is_closed_whole: bool,
     /// The reasons why the cluster missed this duty for some or all of its validators, as reported by this node's duty engine.
     pub missed: BTreeSet<Reason>,
@@ -112,12 +114,15 @@ pub struct Steps {
     /// When each node's first partial signature for the duty arrived, in milliseconds from the start of the slot. Keyed by operator index,
     /// and includes this node.
     pub signed_by: BTreeMap<u8, i64>,
-    /// True if signatures may be missing through no fault of the peers: they had no time to sign, or this node was not running yet.
+    /// True if peers are not to blame for missing partial signatures of this duty. For example, consensus finished too late for them to
+    /// sign, or this node was not yet running to receive their signatures.
     pub are_peers_excused: bool,
-    /// How many of the duty's signatures the chain has included.
+    /// Counts of the duty's signed messages, such as attestations, that were included in blocks or left out.
     pub inclusion: Inclusion,
-    /// The public key of one validator that has this duty, whichever was recorded first. Used to look up whether this node's keystores or
-    /// one of its remote signers had to sign for the duty.
+    /// The public key of the first validator recorded for this duty.
+    ///
+    /// It stands in for all of the duty's validators when a signing success or failure is attributed to a signer. That signer is whichever
+    /// holds the validator's key share: the local keystores, a remote signer, or the validator client.
     pub first_key: Option<GroupKey>,
     /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
@@ -127,12 +132,12 @@ pub struct Steps {
     /// The consensus leader that originally chose the block. `None` if unknown, for example if this node saw only re-proposals. QBFT can
     /// force later leaders to re-propose a block.
     pub author: Option<PeerIndex>,
-    /// Whether the ledger permitted this node to sign the block.
+    /// Whether the slashing protection database permitted this node to sign the block.
     pub is_permitted: bool,
-    /// Whether this node's view of the duty's outcome is reliable. True if, when the duty ended, this node was working and had a quorum.
-    /// False otherwise, because the peers may have completed the duty without it.
+    /// Whether this node was in a position to see the duty's outcome: when the duty ended, it was able to perform duties and was connected
+    /// to a quorum. If not, the peers may have completed the duty without it.
     ///
-    /// `None` until the end of the duty has been processed, and always for attestations.
+    /// `None` until the end of the duty has been processed. Attestation duties are left out of that processing, so they stay `None`.
     pub is_witnessed: Option<bool>,
     /// True if this node could not see the duty's outcome, because its beacon nodes were failing or it was cut off from its peers. The
     /// peers may have completed the duty without it.
@@ -146,8 +151,8 @@ pub struct Build {
     pub requested_at: i64,
     /// When this beacon node first returned a block for the duty, in milliseconds from the start of the slot.
     pub built: Option<i64>,
-    /// True if a failure does not count against the beacon node, because the request came too late or the beacon node was known to be
-    /// unhealthy.
+    /// True if a failure to build the block does not count against the beacon node. That is the case if the beacon node was known to be
+    /// unhealthy, or if the request came late: after consensus on the block, or more than halfway to the attestation deadline.
     pub is_excused: bool,
     /// True if the beacon node's block has no transactions.
     pub is_empty: bool,
@@ -175,7 +180,8 @@ impl Steps {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
     }
 
-    /// Returns the step at which an unfinished duty is stuck. This serves as the explanation until the engine reports a reason.
+    /// Returns the step at which an unfinished duty is stuck, such as consensus. This explains a missed duty to the operator until the duty
+    /// engine reports a `Reason` for the miss.
     pub(crate) fn stalled_at(&self, kind: DutyKind) -> Stall {
         if self.complete.is_some() {
             Stall::Publication
@@ -232,8 +238,8 @@ pub struct Inclusion {
 impl Inclusion {
     /// Records the result of searching the block at slot `block` for the duty's signed messages, such as attestations.
     ///
-    /// `found` is the number newly found in that block, and is added to the count so far. `left_out` is the number that should be on the
-    /// chain by now but are not, and replaces the previous count.
+    /// `found` is the number of messages newly found in that block, and is added to `self.included`. `left_out` is the total number of
+    /// messages that should be on the chain by now but are not, and replaces `self.left_out`.
     pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
         self.included += found;
         if found > 0 {
@@ -250,7 +256,7 @@ pub(crate) struct Planned {
     pub(crate) attesting: BTreeSet<Slot>,
     pub(crate) payload_votes: BTreeSet<Slot>,
     pub(crate) sync_members: usize,
-    /// The kinds of duties that the beacon node has never reported for this epoch.
+    /// The kinds of duties whose schedule for this epoch is unknown, because no response from the beacon node has included it yet.
     pub(crate) unknown: BTreeSet<DutyKind>,
 }
 
@@ -324,7 +330,8 @@ impl History {
         }
     }
 
-    /// Updates the history with an input that the engine received at `now`.
+    /// Updates the record of recent and planned duties with an input that the duty engine received at `now`, such as the result of
+    /// publishing an attestation.
     pub fn happened(&mut self, input: &Input, now: Time, spec: &Spec) {
         match input {
             Input::Fetched { duty, info, .. } if !info.is_optimistic => {
@@ -378,7 +385,7 @@ impl History {
         self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
     }
 
-    /// Returns a counter that increases with every change, so that a web page knows when to reload.
+    /// Returns a counter that increases whenever this history changes, so that the dashboard knows when to reload.
     pub fn changes(&self) -> u64 {
         self.changes
     }

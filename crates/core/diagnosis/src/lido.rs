@@ -21,8 +21,9 @@ pub struct Vaults {
     pub rewards: Address,
 }
 
-/// Lido's vaults on each network, from "Core Protocol" in its list of deployed contracts (<https://github.com/lidofinance/docs>). Each
-/// withdrawal vault address is the proxy's. Holesky is not built in, but can be run as a custom testnet.
+/// The addresses of Lido's vault contracts on each network, from "Core Protocol" in its list of deployed contracts
+/// (<https://github.com/lidofinance/docs>). Each withdrawal vault address is that of the proxy contract, not of its implementation. Holesky
+/// is listed because it can be run as a custom testnet, although it is not one of Phalanx's built-in networks.
 static DEPLOYMENTS: [Vaults; 5] = [
     deployment(
         "mainnet",
@@ -176,7 +177,7 @@ impl WrongFees {
         })
     }
 
-    /// The problem in one line.
+    /// Returns a one-line summary of how many Lido validators have the wrong fee recipient.
     pub fn title(&self) -> String {
         format!("Wrong fee recipient for {}", count(self.keys.len(), "Lido validator"))
     }
@@ -191,7 +192,8 @@ impl WrongFees {
         format!("{command} --validators {}", keys.join(","))
     }
 
-    /// Returns the instruction that tells the operator how to fix the fee recipients. It is short enough for an alert.
+    /// Returns the instruction that tells the operator how to change these validators' fee recipient to Lido's rewards vault. It is short
+    /// enough for an alert.
     pub(crate) fn step(&self) -> String {
         const MAX_KEYS: usize = 4;
 

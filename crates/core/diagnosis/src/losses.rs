@@ -1,5 +1,5 @@
-//! Determines which kinds of duties are currently being missed, and why. It uses the duty history, which is built from the same engine
-//! events that supply the reasons in the earnings report.
+//! Determines which kinds of duties are currently being missed, and why. It uses the node's record of recent duties. That record is built
+//! from the duty engine's events, which also supply the reasons for misses in `phalanx report`.
 
 use duty::{DutyKind, Reason};
 use eth::Slot;
@@ -15,8 +15,10 @@ use crate::words::{Advice, seconds};
 /// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// How many epochs of reward history are needed before the low-rewards warning reliably detects scattered attestation misses. Until then,
-/// this module reports scattered misses itself. From then on, it reports only consecutive ones.
+/// How many epochs of reward history are needed before the separate warning about low attestation rewards is reliable.
+///
+/// With less history, this module reports missed attestations even if there are successful ones between them. With this much or more, it
+/// reports only misses in a row.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";
@@ -30,7 +32,7 @@ const UNPAID: &str = "which costs no rewards but weakens the network";
 pub struct Rule {
     /// The kind of duty whose misses this rule counts.
     pub kind: DutyKind,
-    /// The name of the lost duties, capitalised to start a sentence.
+    /// The plural name for this kind of duty, such as "Blocks", capitalised to start a sentence.
     pub what: &'static str,
     /// What it costs to miss this kind of duty, as a phrase that ends the warning to the operator. For example, "along with their fees"
     /// follows "Payloads are being missed".
@@ -100,7 +102,7 @@ pub static RULES: [Rule; 8] = [
 /// A kind of duty that is currently being missed, with the cause and the next step.
 #[derive(Debug)]
 pub struct Loss {
-    /// The entry of `RULES` that triggered this report. It names the kind of duty, and how many recent misses count as a problem.
+    /// The rule that the recent misses have triggered. It names the kind of duty, and how many misses count as a problem.
     pub rule: &'static Rule,
     pub(crate) advice: Advice,
 }
@@ -115,8 +117,10 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
 }
 
-/// Returns the kinds of duty that are being missed repeatedly after slot `after`, with the most expensive loss first. Covers only frequent
-/// duties, such as attestations. Rare duties, such as block proposals, are tracked in `Attempts` instead.
+/// Returns the kinds of duty that are being missed repeatedly after slot `after`, in the order of `RULES` (costliest to miss first).
+///
+/// Covers only frequent duties, such as attestations, for which it takes several misses to report a problem. Rare duties, such as block
+/// proposals, are tracked in `Attempts` instead, which remembers even a single failure.
 pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
     RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| assess(rule, facts, after))
 }

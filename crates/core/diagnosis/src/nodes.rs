@@ -10,8 +10,8 @@ use crate::readiness::Readiness;
 use crate::status::{NodeState, NodeVerdict};
 use crate::words::capitalized;
 
-/// A peer counts as not signing once it has missed consecutive attestations over this many slots. One or two signatures may simply be lost
-/// in transit.
+/// A peer counts as not signing once it has missed several attestations in a row, spanning at least this many slots from the first to the
+/// last. One or two signatures may simply be lost in transit.
 const UNSIGNED_SLOTS: u64 = 3;
 
 /// An assessment of whether each node in the cluster can sign the next duty. It also counts the nodes that can sign, are starting, or are

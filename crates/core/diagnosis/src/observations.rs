@@ -63,9 +63,9 @@ pub enum BeaconNode {
 
 /// The node's keystores and remote signers.
 pub trait OwnSigners: Send + Sync {
-    /// Returns true if any of these signers has this validator's key share.
+    /// Returns true if the node's keystores or any of its remote signers hold a key share of the validator `key`.
     fn has_share_of(&self, key: &GroupKey) -> bool;
-    /// The name of the signer that should sign for this validator.
+    /// Returns the display name of the keystores or remote signer that should sign for the validator `key`.
     fn name_for(&self, key: &GroupKey) -> String;
     /// Returns the number of validators that these signers sign for.
     fn validator_count(&self) -> usize;
@@ -143,12 +143,12 @@ pub struct Observations {
     pub opened_keystores: Option<OpenedKeystores>,
     /// Tracks, for each validator, whether this node actually signed its attestations after slashing protection had allowed them.
     pub signing: SigningCoverage,
-    /// Whether a signer or a validator client has submitted a signature since the start, valid or not.
+    /// Whether a signer or a validator client has submitted a signature, valid or not, since this node started.
     pub(crate) has_submitted: bool,
     /// Whether this node has made and sent a partial signature since its start.
     pub(crate) has_signed: bool,
 
-    /// Why slashable signatures are withheld, if they are.
+    /// Why this node is currently refusing to sign attestations, for example because a validator was slashed. `None` if it may sign them.
     pub withheld: Option<Reason>,
     /// The progress of the startup check that asks peers what this node has signed, to detect a slashing DB that was rolled back to an
     /// older state. `None` if no such check is pending.
@@ -162,8 +162,9 @@ pub struct Observations {
     pub(crate) brake: Vec<ValidatorIndex>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
-    /// The reported faults that no missed duty would reveal, such as a second node running with this node's key. Each maps to the time at
-    /// which it is no longer shown, which is `Time(i64::MAX)` for a fault that stays until it is reported as fixed.
+    /// The current problems that would not show up as missed duties, such as a second node running with this node's key.
+    ///
+    /// Each value is the time at which the warning expires. `Time(i64::MAX)` means that it stays until `note_risk` clears it.
     pub(crate) risks: BTreeMap<Risk, Time>,
     /// The problems (risks and beacon node faults) that the node has checked for since startup, and found to be absent.
     ///
@@ -173,7 +174,8 @@ pub struct Observations {
 
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
-    /// True if all peers, or this node's operator, have confirmed that the restored key shares are still the cluster's current ones.
+    /// True if the key shares that this node restored from a backup are confirmed to be the cluster's current ones. The confirmation comes
+    /// either from all peers, or from this node's operator.
     pub are_shares_confirmed: bool,
     /// After a restore from a backup, the peers that have yet to confirm that the cluster still uses the restored key shares. Each comes
     /// with how its cluster lock compares with this node's.
@@ -197,7 +199,8 @@ pub struct Observations {
     pub ignored_settings: Vec<String>,
     /// The files and directories with secrets that other users can read. `None` until the node has checked.
     pub exposed_secrets: Option<Vec<String>>,
-    /// The state of the validator client's proposer config.
+    /// Whether the validator client's `proposer-config.json` matches the cluster's settings, and whether the client needs a restart to load
+    /// it.
     pub proposer_config: crate::facts::ProposerConfigState,
     /// A message about what will happen to the key shares that a cluster change has replaced, such as when they can be deleted. For display
     /// only.
@@ -205,13 +208,13 @@ pub struct Observations {
     /// A message about the encrypted copy of this node's key shares that peers store. It lists those peers or, after a restore, shows the
     /// progress of fetching the copy. For display only.
     pub recovery: Option<String>,
-    /// The suggested changes of the cluster, the oldest first.
+    /// The cluster changes that operators have suggested for approval, such as replacing an operator, oldest first.
     pub changes: Vec<Change>,
 
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
-    /// The epoch at which the validators' known sync committee duties end. This is the first epoch after the last upcoming period that
-    /// includes one of the validators.
+    /// The first epoch after the latest sync committee period that is known to include one of the cluster's validators. Set when a
+    /// validator is found in the next period's committee.
     pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,
@@ -220,25 +223,27 @@ pub struct Observations {
     /// Whether each component, such as a beacon node or a signer, last succeeded or failed at each kind of work, such as building a block.
     /// Includes results from before the last restart.
     pub attempts: Attempts,
-    /// The latest slot whose attestations were missed, or may have been.
+    /// The latest slot whose attestations were missed. Also counts a slot for which this node could not see whether its peers published
+    /// them.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,
     /// Whether recent attestations show a lasting loss of rewards, and how large it is, based on what the chain paid.
     pub earning: Earning,
-    /// The latest block proposal in the node's record of on-chain rewards.
+    /// The result of the cluster's latest block proposal, according to the node's history of the rewards paid on chain.
     pub latest_booked_block: Option<BookedBlock>,
     /// The latest payment that a builder promised in its bid but failed to make, however long ago. It is set only while the cluster's
     /// builder list still accepts that builder's promises of payment.
     pub broken_trust: Option<BrokenTrust>,
     /// This node's builder configuration, and how it differs from its peers'.
     pub builders: BuilderStatus,
-    /// The results of the Gloas readiness tests.
+    /// The results of the tests of whether this node's beacon nodes, signers and builders are ready for the Gloas fork.
     pub gloas: GloasResults,
     /// When each current problem was first seen.
     pub onsets: Onsets,
 }
 
 impl Observations {
-    /// The observations of a node that starts now. `needed` is the number of other peers in a quorum.
+    /// Creates the initial, empty record for a node that starts at `now`. `needed` is the number of peers that this node needs for a
+    /// quorum, not counting itself.
     pub fn new(needed: usize, now: Time) -> Observations {
         let mut outages = Outages::default();
         outages.note(needed == 0, now);
@@ -276,7 +281,8 @@ impl Observations {
         }
     }
 
-    /// Marks a risk as active or cleared.
+    /// Records whether `risk` is present or has cleared. A `Risk` is a problem that would not show up as missed duties, such as an
+    /// unwritable file.
     pub fn note_risk(&mut self, risk: Risk, is_present: bool) {
         if is_present {
             self.note_risk_until(risk, Time(i64::MAX));
@@ -292,12 +298,13 @@ impl Observations {
         }
     }
 
-    /// Records a risk that expires at `end`, for risks whose end the node cannot observe.
+    /// Records `risk` as present until `end`. Use this for problems whose end the node cannot observe, such as a peer sending invalid
+    /// signatures.
     pub fn note_risk_until(&mut self, risk: Risk, end: Time) {
         self.risks.insert(risk, end);
     }
 
-    /// Whether one of the node's own signers has this validator's key share.
+    /// Whether the node's keystores or one of its remote signers hold a key share of the validator `key`.
     pub fn signs_for(&self, key: &GroupKey) -> bool {
         self.signers.as_ref().is_some_and(|signers| signers.has_share_of(key))
     }

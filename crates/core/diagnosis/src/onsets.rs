@@ -9,8 +9,8 @@ use crate::step::Step;
 #[derive(Debug, Default)]
 pub struct Onsets(Vec<(Problem, u64)>);
 
-/// Identifies a problem over time, by its subject and the kind of fix (`Step`) that is suggested to the operator. The fix distinguishes
-/// problems with the same subject, such as a peer that was offline and is now unable to sign.
+/// Identifies a problem over time, by what it is about (`Subject`) and the kind of fix that is suggested to the operator (`Step`). The fix
+/// distinguishes problems about the same thing, such as a peer that was offline and is now unable to sign.
 type Problem = (Subject, Option<Discriminant<Step>>);
 
 fn problem(finding: &Finding) -> Problem {

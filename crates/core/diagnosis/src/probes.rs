@@ -1,7 +1,8 @@
-//! The results of the probes that `phalanx check` runs, and the findings derived from them. The `setup` crate runs the probes.
+//! Holds the raw results of the tests (probes) that `phalanx check` runs, and turns them into messages for the operator (`Finding`s). The
+//! `setup` crate runs the tests.
 //!
-//! Unlike a running node's diagnosis, these findings also list what is healthy. A finding's title names what was examined, and its `help`
-//! holds the full text.
+//! Unlike a running node's diagnosis, these messages also cover what is healthy. In each `Finding`, the `title` field names what was
+//! tested, and the `help` field holds the full text.
 
 pub mod beacon_nodes;
 mod blocks;
@@ -43,7 +44,7 @@ pub struct Probes {
     pub beacon_nodes: BeaconNodes,
     /// The builders that this node requests bids from.
     pub builders: Builders,
-    /// This node's P2P port.
+    /// The result of testing whether this node's P2P port can be opened.
     pub port: Port,
     /// Whether the node has joined a cluster. If it has, this also holds the results of checking its cluster files, slashing protection
     /// database, signers and peers.
@@ -61,7 +62,8 @@ pub enum Cluster {
 }
 
 impl Probes {
-    /// Returns one finding for each thing that was examined.
+    /// Returns the results for `phalanx check` to show: one for each thing that was tested, such as the clock or a beacon node, whether it
+    /// passed or not.
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings = match &self.cluster {
             Cluster::Joined(member) => self.of_member(member),
@@ -147,7 +149,7 @@ fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> 
     findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
 }
 
-/// Returns the finding for cluster files that prevent the node from starting.
+/// Returns the failure that `phalanx check` shows if the cluster files prevent the node from starting. `why` is the error message.
 pub fn unusable_files(why: &str) -> Finding {
     Finding::probed("cluster files", Level::Wrong, why).under(Topic::Cluster)
 }

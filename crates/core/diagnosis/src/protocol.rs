@@ -12,7 +12,7 @@ pub fn is_fast(protocol: &ClusterProtocol) -> bool {
     protocol.old_peers.is_empty()
 }
 
-/// Returns the protocol's name for use within a sentence.
+/// Returns the name of the consensus protocol that the cluster uses, for use within a sentence.
 pub fn title(protocol: &ClusterProtocol) -> &'static str {
     if is_fast(protocol) { "the fast protocol" } else { "Charon's protocol" }
 }
@@ -37,10 +37,11 @@ pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> 
     old.into_iter().chain(full).collect()
 }
 
-/// Returns `leader`, as reported in an engine event, or `None` if the round is leaderless.
+/// Returns `leader`, the round's nominal leader as reported by the duty engine, or `None` if the round has no real leader.
 ///
-/// Round 1 of an attestation or payload attestation is leaderless if the cluster uses Phalanx's fast protocol (`is_fast`). Each node then
-/// votes for its own value, so the nominal leader deserves neither credit nor blame.
+/// `is_fast` is true if the cluster uses Phalanx's own consensus protocol rather than Charon's. In round 1 of an attestation or payload
+/// attestation, each node then votes for its own value instead of a leader's proposal. So the nominal leader deserves neither credit nor
+/// blame.
 pub fn leader_of(duty: Duty, round: Round, leader: PeerIndex, is_fast: bool) -> Option<PeerIndex> {
     let is_leaderless = is_fast && round == Round::FIRST && duty.kind.is_leaderless_at_first();
     (!is_leaderless).then_some(leader)

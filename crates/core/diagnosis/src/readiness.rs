@@ -10,11 +10,11 @@ pub enum Readiness {
     BeaconNodeDown = 2,
     /// The beacon node is syncing.
     BeaconNodeSyncing = 3,
-    /// Too few peers for a quorum have been connected for several slots.
+    /// For the last several slots, this node has been connected to too few peers to form a quorum.
     TooFewPeers = 4,
     /// No validator client has sent a request for two epochs.
     ValidatorClientSilent = 5,
-    /// Some validators have no signer.
+    /// For some validators, no keystore, remote signer or validator client is signing with this node's key share.
     KeysMissing = 6,
     /// The beacon node has no peers.
     BeaconNodeAlone = 7,
@@ -25,24 +25,25 @@ pub enum Readiness {
     /// The slashing protection database may have been rolled back to an older state. At startup, the node checks for this by asking its
     /// peers, and too few have responded so far.
     LedgerUnwitnessed = 10,
-    /// The key shares of this node have expired after a change of the cluster.
+    /// This node's key shares may no longer sign, because a cluster change has replaced them or removed this operator.
     SharesExpired = 11,
     /// The chain is in a fork that this release does not know, or whose blocks it cannot sign.
     ForkUnknown = 12,
-    /// The slashing ledger cannot be written.
+    /// The slashing protection database cannot be written.
     LedgerClosed = 13,
     /// The beacon node does not return all duties of the current epoch.
     DutiesUnknown = 14,
     /// The clocks of most peers differ from this machine's.
     ClockWrong = 15,
-    /// The node is ready, but this release cannot sign the blocks of a scheduled fork.
+    /// The node is ready for now, but this release will be unable to sign blocks once an upcoming fork activates.
     ForkAhead = 16,
     /// Existing validator keys were split into shares for this cluster, and the node is still checking whether another client signs with
     /// the original keys.
     DoppelgangerCheck = 17,
     /// The operator has joined a running cluster, and their key shares are not active yet.
     SharesPending = 18,
-    /// A validator of the cluster is slashed, and the operator has not acknowledged that.
+    /// One of the cluster's validators was slashed, so this node has stopped signing attestations and blocks. It resumes once the operator
+    /// acknowledges the slashing with `phalanx slashing resume --slashed`.
     Brake = 19,
 }
 
@@ -101,7 +102,7 @@ impl Readiness {
         }
     }
 
-    /// Returns the operator's next step in this state.
+    /// Returns advice on what the operator should do while the node has this readiness state.
     pub(crate) fn step(self) -> &'static str {
         match self {
             Readiness::Ready

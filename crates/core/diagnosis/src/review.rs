@@ -1,5 +1,5 @@
-//! Reviews finished duties, and records how the beacon nodes, signers, peers and the cluster as a whole performed. These results are kept
-//! for longer than the short duty history.
+//! Reviews finished duties, and records how the beacon nodes, signers, peers and the cluster as a whole performed. These results outlive
+//! the duties' own records, which `History` drops after a few epochs.
 
 use duty::{Duty, DutyKind, Reason, Time};
 use eth::{Slot, Spec};
@@ -14,7 +14,8 @@ use crate::nodes::Nodes;
 use crate::observations::Observations;
 use crate::status::NodeState;
 
-/// A block built within this time never counts as slow, however short a test chain's slots are.
+/// The minimum time that building a block must take to count as slow. The limit is normally three quarters of the attestation deadline, but
+/// never less than this, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
 /// For how many slots, starting at a duty's slot, the node watches for the duty's outcome. If it loses the beacon nodes or peers that it
@@ -34,8 +35,8 @@ struct Review<'a> {
     spec: &'a Spec,
 }
 
-/// Reviews the recent duties, and records in `observed` the latest success or failure of each beacon node, signer and peer, and of the
-/// cluster. `me` is this node's position. Called in the last third of each slot.
+/// Reviews the recent duties, and records in `observed` whether each beacon node, signer and peer, and the cluster as a whole, succeeded at
+/// its part in them. `me` is this node's peer index. Called in the last third of each slot.
 pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
     let facts = Facts::gather(identity, me, observed, now, spec);
     let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::assess(&facts), now, spec };
@@ -85,16 +86,18 @@ impl Review<'_> {
         }
     }
 
-    /// Remembers the slot of the latest missed attestation. The on-chain rewards show the loss only later, when the duty has already been
-    /// dropped from the short duty history.
+    /// Remembers the slot of the latest missed attestation, so that a later drop in rewards can be matched to it. The on-chain rewards show
+    /// the loss only after a few epochs, when `History` has already dropped the duty.
     fn note_missed_attestation(&mut self) {
         if let Some(missed) = self.facts.attestations.iter().find(|tally| is_missed(tally)) {
             self.observed.latest_missed_attestation = Some(missed.slot);
         }
     }
 
-    /// Records how the beacon nodes and signers performed in each duty that has just ended. Each duty is assessed only once, because the
-    /// assessment needs the cluster nodes' states at the time of the duty, and past states are not kept.
+    /// Records how the beacon nodes and signers performed in each duty that has just ended.
+    ///
+    /// Each duty is assessed only once. The assessment depends on which nodes were able to sign at the time, and only their current state
+    /// is known.
     fn assess_components(&mut self) {
         let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
         let mut ended = Vec::new();
@@ -173,8 +176,8 @@ impl Review<'_> {
         }
     }
 
-    /// Returns true if `peer` was expected to sign the duty. A node that was down, starting or otherwise impaired is excused, because a
-    /// separate finding covered that problem while it lasted.
+    /// Returns true if `peer` was expected to sign the duty. A node that was down, starting or otherwise impaired is excused, because the
+    /// operator was already warned about that separately.
     fn had_to_sign(&self, peer: PeerIndex, duty: Duty, steps: &Steps) -> bool {
         let position = usize::from(peer.0);
         let was_signable = steps.complete.is_some()
@@ -205,8 +208,8 @@ impl Review<'_> {
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
     }
 
-    /// Records whether the cluster completed or missed each recent duty, except attestations. Those are reported only when they are missed
-    /// repeatedly, by the `losses` and `rewards` modules.
+    /// Records in `observed.attempts` whether the cluster completed or missed each recent duty. Attestations are skipped, because a single
+    /// missed attestation is not reported. The `losses` and `rewards` modules report repeated misses.
     ///
     /// This runs in every slot and updates earlier results, because a published message may still be left out of the chain.
     fn assess_cluster(&mut self) {
@@ -226,10 +229,10 @@ impl Review<'_> {
         }
     }
 
-    /// Returns why a duty was missed, if this node is certain of the miss.
+    /// Returns why a duty was missed, if this node is certain that the whole cluster missed it.
     ///
-    /// Returns `None` if the other nodes may have completed the duty without this node seeing it. Also returns `None` if the cause is
-    /// reported separately, such as a cluster outage.
+    /// Returns `None` if the other nodes may have completed the duty without this node seeing it. Also returns `None` if the cause has its
+    /// own warning, as a cluster outage does.
     fn certain_miss(&self, kind: DutyKind, tally: &Tally) -> Option<Miss> {
         let steps = self.observed.history.duties.get(&Duty::new(tally.slot, kind))?;
         if steps.is_witnessed != Some(true) || tally.is_unknown || tally.is_in_outage || is_consequence(tally)
@@ -253,8 +256,8 @@ impl Review<'_> {
         }
     }
 
-    /// Corrects the success or failure recorded in `attempts` for the cluster's latest block proposal. Whether the block is on chain is
-    /// taken from the node's reward history, which overrides what the node saw during the slot.
+    /// Corrects the recorded success or failure of the cluster's latest block proposal, in `observed.attempts`. The node's history of
+    /// rewards paid on chain shows whether the block was included, and overrides what the node saw during the slot.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;

@@ -17,24 +17,24 @@ const WHOLE: i64 = 1_000;
 /// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// Rewards are reported as low once the accumulated loss exceeds this value, which equals the reward for four attestations.
+/// The accumulated loss above which the operator is warned of low rewards. It equals the reward for four attestations, in thousandths of
+/// one attestation's reward.
 ///
-/// The loss is summed since the rewards dropped, and only the part above the normal loss (`USUAL_LOSS`) counts. The two worst epochs are
-/// left out, so that a single incident, which can span two epochs, is not reported. With one validator, it takes at least five missed
-/// attestations.
+/// Only losses beyond the normal rate (`USUAL_LOSS`) add to the total, and better epochs reduce it. The two worst epochs are left out, so
+/// that a single incident, which can span two epochs, is not reported. With one validator, it takes at least five missed attestations.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
 /// Sets how many good epochs in a row it takes to clear a low-rewards warning, as a multiple of the average interval between poor epochs.
 /// For example, if every fifth epoch was poor, it takes 15 good ones. This keeps a pause between bursts of losses from looking like a
 /// recovery.
 ///
-/// `RECOVERY` sets a second condition for clearing the warning.
+/// The losses must also have fallen far enough for long enough (see `RECOVERY`).
 const GAP_FACTOR: usize = 3;
 
-/// The recovery score that is needed to clear a low-rewards warning, in thousandths of an attestation's reward.
+/// The score needed to clear a low-rewards warning, in thousandths of an attestation's reward.
 ///
-/// The score rises while the losses are below a third of their average since the rewards dropped. Higher losses reduce it, but never below
-/// zero.
+/// Each attestation scores the average loss during the period of low rewards, minus three times its own loss. So the total rises only while
+/// losses are below a third of that average. It never drops below zero.
 ///
 /// Clearing the warning also takes enough good epochs in a row (see `GAP_FACTOR`).
 const RECOVERY: i64 = 10 * WHOLE;
@@ -47,7 +47,7 @@ const MOST_DUTIES: i64 = 32;
 /// The attestation rewards that the chain paid in one epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EpochRewards {
-    /// The epoch.
+    /// The epoch in which the attestations were due.
     pub epoch: Epoch,
     /// The number of attestations due from the cluster's unslashed validators, whether or not the chain included them.
     pub attestations: i64,
@@ -70,23 +70,27 @@ pub struct Earning {
     /// The number of epochs whose attestation rewards were checked for losses. Epochs with no attestations due or no possible reward do not
     /// count.
     pub epochs: usize,
-    /// Set while attestation rewards are persistently low: the losses beyond the normal rate (`USUAL_LOSS`) have added up to more than
-    /// `POOR_EXCESS`, and rewards have not recovered yet.
-    pub shortfall: Option<Shortfall>,
-    /// Like `shortfall`, but for use when the validators have just resumed attesting after an outage. Reward data lags by a few epochs, so
-    /// `shortfall` still treats that outage as ongoing.
+    /// The size of the loss while attestation rewards are persistently low, and otherwise `None`.
     ///
-    /// Here the whole outage counts as a single lost epoch, because outages have their own alert.
+    /// A loss of 4% is normal. This is set once the losses beyond that, leaving out the two worst epochs, add up to more than four
+    /// attestations' rewards (`POOR_EXCESS`). It stays set until rewards recover.
+    pub shortfall: Option<Shortfall>,
+    /// The persistent loss of attestation rewards, if any, assuming that the latest outage is over. An outage that is over counts as only
+    /// one lost epoch, because it has had its own alert.
+    ///
+    /// Use this instead of `shortfall` when the validators have just resumed attesting. Reward data lags by a few epochs, so `shortfall`
+    /// still counts every epoch of that outage.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
-/// An ongoing loss of attestation rewards that is large enough to warn the operator about. The threshold is an accumulated loss
-/// (`POOR_EXCESS`), not a length of time.
+/// An ongoing loss of attestation rewards that is large enough to warn the operator about. Since rewards fell below normal, the extra
+/// losses have added up to more than four attestations' rewards (`POOR_EXCESS`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
     /// The number of attestations, both good and poor, since the reward losses rose above the normal rate.
     pub attestations: u64,
-    /// The percentage of the rewards that was lost, capped at 100 even if penalties exceed that.
+    /// The percentage of the possible attestation rewards that was lost since the rewards dropped. Capped at 100, even if penalties exceed
+    /// that.
     pub lost_percent: i64,
 }
 
@@ -98,10 +102,10 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The two largest single-epoch losses since the rewards dropped, smaller first. Each is the amount above the normal loss, in
-    /// thousandths of an attestation's reward.
+    /// The extra losses in the two worst epochs of this period of low rewards, smaller first. Each is the amount lost beyond the normal 4%
+    /// (`USUAL_LOSS`), in thousandths of an attestation's reward.
     ///
-    /// These two epochs are ignored when deciding whether to warn of low rewards, because a single incident can span two epochs.
+    /// They do not count towards the low-rewards warning, so that a single incident, which can span two epochs, does not trigger it.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,

@@ -13,20 +13,22 @@ pub enum Degradation {
     FeeRecipients(usize),
     /// No beacon node has accepted the builder registrations.
     Registrations,
-    /// The beacon node imports blocks, but its events for them do not arrive.
+    /// The beacon node with this index imports blocks, but its events for them do not arrive.
     Events(usize),
-    /// All synced beacon nodes reject the doppelganger check's liveness requests.
+    /// All synced beacon nodes reject requests to `/eth/v1/validator/liveness`. The doppelganger check uses these to detect another client
+    /// signing with the validators' keys.
     Liveness,
 }
 
-/// An ongoing problem that needs its own report, because it would not show up as missed duties. The variants are ordered costliest first.
+/// An ongoing problem that needs its own warning, because it would not show up as missed duties. The variants are ordered by how much they
+/// could cost the validators, worst first.
 ///
-/// A `usize` field is a peer's index in the cluster, or an index into the configured list of remote signers or alert receivers.
+/// A `usize` field is the index of the peer, remote signer or alert receiver that the variant is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Risk {
     /// The doppelganger check found another client attesting with the validators' full, unsplit keys.
     OtherClient,
-    /// The chain contains a block from one of the validators that the cluster never agreed on.
+    /// One of the cluster's validators has a block on chain, but the cluster never agreed on that block.
     ForeignBlock,
     /// A second node is running with this node's identity key. Only the older of the two nodes reports this risk. The newer one reports
     /// that it is not ready.
@@ -48,7 +50,8 @@ pub enum Risk {
     AlertUndelivered(usize),
 }
 
-/// A file that a running node maintains in addition to the slashing ledger.
+/// Identifies which file a running node failed to read or write, in `Risk::Unstored`. The slashing protection database is handled
+/// separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredFile {
     /// The record of the slashed validators that made the node stop signing for all validators (the slashing brake).

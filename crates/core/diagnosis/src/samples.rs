@@ -23,7 +23,7 @@ pub fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-/// Returns the facts of a healthy cluster of `nodes` nodes, as seen by node 0.
+/// Returns a sample snapshot (`Facts`) of a healthy cluster of `nodes` nodes, as seen by node 0.
 pub fn healthy(nodes: usize) -> Facts {
     let node = |position| NodeFacts {
         operator: format!("operator {position}"),

@@ -8,7 +8,8 @@ use reconfiguration::lifecycle::{Fix, SharesState};
 
 use crate::words::{Advice, listed};
 
-/// How many seconds a restored node may spend fetching its new key shares before the operator has to act.
+/// How many seconds a node restored from a backup may spend fetching its current key shares from peers, before the operator is told to step
+/// in. The node needs to fetch them if the cluster has reshared since the backup.
 const FETCH_TIMEOUT_S: u64 = 300;
 
 const GIVE_UP: &str = "`phalanx slashing resume --no-new-shares`";
@@ -26,16 +27,19 @@ pub struct SharesFacts {
     pub state: SharesState,
     /// When the key shares' last valid epoch ends, in Unix seconds.
     pub end_s: u64,
-    /// The file path to show in advice, for when this node missed the new cluster lock at the end of a key ceremony. The operator should
-    /// copy another operator's lock to this path.
+    /// The path to which the operator is advised to copy another operator's new cluster lock. That is needed if a key ceremony finished
+    /// without this node receiving the lock.
     pub finished_lock: String,
     /// For how many seconds a node restored from a backup has been trying to fetch its current key shares from peers, which store an
     /// encrypted copy. It needs them if the cluster has reshared since the backup. It starts trying at startup, so this equals its uptime.
     ///
     /// `None` if the node was not restored, or if its backup lacks the secret that decrypts the copy.
     pub fetching_for_s: Option<u64>,
-    /// Whether this operator has ever cancelled a cluster change's key ceremony. Set only while `state` is `Behind`. The cluster may then
-    /// still use the old key shares, so the advice also explains how to keep signing with them.
+    /// Whether this operator has ever cancelled a cluster change's key ceremony. Set only while the cluster appears to have new key shares
+    /// that this node lacks (`state` is `Behind`).
+    ///
+    /// Those shares may come from the cancelled ceremony and never be used. So the advice to the operator then also explains how to keep
+    /// signing with the old shares.
     pub has_abandoned: bool,
     /// Set if the node failed to start with the new cluster lock that a cluster change produced.
     pub next_lock_failure: Option<NextLockFailure>,
@@ -69,15 +73,17 @@ impl NextLockFailure {
 /// A message for the operator about the state of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharesMessage {
-    /// The message text: why this node's key shares are going out of use, such as a cluster change, and what the operator should do. If the
+    /// The message text: why this node's key shares are expiring or outdated, such as a resharing, and what the operator should do. If the
     /// shares have a last epoch in which they may sign, the text names it.
     pub advice: Advice,
-    /// How urgently the operator must act on this message. Applies only while the key shares may still sign. Once they have expired, the
-    /// node reports itself as not ready instead.
+    /// How urgently the operator must act on `advice`.
+    ///
+    /// Applies only until the last epoch in which the key shares may sign. After that epoch, the node reports itself as not ready instead.
     pub urgency: Urgency,
 }
 
-/// Whether the operator must act on a message about the node's key shares ([`SharesMessage`]), to keep the node from stopping.
+/// How urgently the operator must act on a [`SharesMessage`], which explains that the node's key shares are expiring or outdated. The node
+/// stops signing once they expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     /// The node needs no action from the operator.
@@ -85,7 +91,8 @@ pub enum Urgency {
     /// A cluster change has set a last epoch for this node's key shares, and the node will stop signing after it. The operator probably
     /// planned this, but has to start a node with the new cluster lock.
     Reminder,
-    /// The node will stop unless the operator acts.
+    /// Unless the operator acts, the node will stop signing when its key shares expire. It may already have stopped, for example because
+    /// its peers use different key shares.
     Alarm,
 }
 
@@ -161,11 +168,11 @@ impl SharesFacts {
         ))
     }
 
-    /// Returns the operator's instructions for `fix`.
+    /// Returns the text that tells the operator how to carry out `fix`, the solution for expiring or outdated key shares.
     ///
-    /// Some instructions include `phalanx slashing resume --no-new-shares` (`GIVE_UP`), which abandons the new key shares and resumes
-    /// signing with the old ones. That is safe only while the cluster still uses the old shares. So it is advised only if the resharing
-    /// failed or was cancelled.
+    /// Some texts include `phalanx slashing resume --no-new-shares` (`GIVE_UP`), which abandons the new key shares from a resharing and
+    /// resumes signing with the old ones. That is safe only while the cluster still uses the old shares. So it is advised only if the
+    /// resharing failed or was cancelled.
     fn step(&self, fix: Fix) -> String {
         let finished_lock = &self.finished_lock;
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };

@@ -29,7 +29,7 @@ const LEFT_OUT: &str = "Published but not included on chain. If it was published
      that the beacon node is synced and has enough peers.";
 
 impl NodeStatus {
-    /// Builds the status of the node at position `me`, without the validator list.
+    /// Builds the status of this node, whose peer index is `me`. Leaves the optional `validators` field as `None`.
     pub fn of(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> NodeStatus {
         let facts = Facts::gather(identity, me, observed, now, spec);
         let mut verdict = diagnose(&facts);

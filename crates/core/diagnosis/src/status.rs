@@ -37,11 +37,11 @@ pub struct NodeStatus {
     pub epoch: u64,
     /// The number of slots in an epoch. Zero if the node runs an earlier release that does not report it.
     pub slots_per_epoch: u64,
-    /// The length of a slot.
+    /// The length of a slot, in milliseconds.
     pub slot_ms: u64,
     /// The chain's genesis time, in Unix seconds.
     pub genesis_time: u64,
-    /// The validators on the chain, unless a brief status was requested.
+    /// The cluster's validators that are on the chain. `None` if the status was requested with `?brief=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validators: Option<Vec<Validator>>,
     /// The suggested cluster changes, oldest first.
@@ -56,8 +56,8 @@ pub struct NodeStatus {
     /// those peers. After a restore from a backup, it shows the progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The name of the latest builder that paid less than its bid promised. Set only while the cluster is still configured to accept that
-    /// builder's bids on trust, without a guaranteed payment.
+    /// The name of the latest builder that paid less than its bid promised. Set only while the cluster is still configured to count that
+    /// builder's promised payments, which the chain does not enforce.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
     /// All nodes, including this one, in operator order.
@@ -66,7 +66,8 @@ pub struct NodeStatus {
     /// revealed which of them it supports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
-    /// The cluster's beacon nodes. `None` during the node's first slot.
+    /// The health of this node's beacon nodes, and the clients that each operator runs. `None` until the node has first assessed its beacon
+    /// nodes, which it does within a slot of startup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beacon_nodes: Option<BeaconNodes>,
     /// The upcoming duties.
@@ -88,7 +89,8 @@ impl NodeStatus {
         self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
     }
 
-    /// Whether the node runs the given cluster lock. A monitoring address may turn out to belong to another cluster's node.
+    /// Whether the node that reported this status uses the cluster lock with hash `lock_hash`. This lets a caller detect that the
+    /// monitoring address it queried belongs to another cluster's node.
     pub fn runs_lock(&self, lock_hash: Root) -> bool {
         self.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(lock_hash))
     }
@@ -154,13 +156,13 @@ pub struct Validator {
 pub struct Change {
     /// The short ID of this suggested cluster change, as passed to commands such as `phalanx approve`.
     pub id: String,
-    /// The kind of change.
+    /// What the suggested change would do, such as replace an operator, in machine-readable form.
     pub kind: ChangeKind,
-    /// A short description of the change.
+    /// A short description of the suggested cluster change.
     pub title: String,
     /// The full hash of the suggested change. An operator who approves or rejects the change non-interactively identifies it by this hash.
     pub hash: String,
-    /// A full description of the change. Empty once the suggestion is closed.
+    /// A full description of the suggested cluster change. Empty once `is_closed` is true.
     pub details: Vec<String>,
     /// The operator who suggested the change.
     pub author: String,
@@ -168,10 +170,8 @@ pub struct Change {
     pub state: String,
     /// What this suggested cluster change is waiting for, such as more approvals, in machine-readable form.
     pub stage: ChangeStage,
-    /// Whether the nodes have to restart for this change. True only if both of these hold:
-    ///
-    /// - The change replaces the cluster lock.
-    /// - It has enough approvals, and is now in progress or complete.
+    /// Whether restarts of the cluster's nodes are to be expected because of this change. True for a change that replaces the cluster lock,
+    /// from the moment it has enough approvals. It stays true once the change is complete.
     pub restarts_nodes: bool,
     /// Whether the suggested cluster change is over: it was applied, withdrawn or declined, or it failed, expired or was superseded by
     /// another change.
@@ -186,11 +186,11 @@ pub struct Change {
     pub expires_s: u64,
 }
 
-/// What a cluster change that an operator has suggested is waiting for.
+/// The stage of a suggested cluster change, named after what the change is waiting for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeStage {
-    /// The suggestion needs more approvals.
+    /// More operators have to approve the suggested cluster change.
     Approvals,
     /// The operators have approved pre-signing voluntary exits. The operator who requested them has yet to save the signed exits as files,
     /// by running `phalanx suggest exit-files` again.
@@ -221,7 +221,7 @@ pub struct Peer {
     /// True if this node already runs a new cluster lock, and the peer has that lock ready but still runs the previous one. The nodes
     /// restart one at a time to make this switch, and the peer is waiting for its turn.
     pub is_switching: bool,
-    /// The number of recent duties that the peer signed.
+    /// The number of duties that the peer signed, out of `expected`. Covers roughly the last three epochs.
     pub signed: usize,
     /// The number of recent duties that the peer was expected to sign, meaning those that at least one node signed.
     pub expected: usize,
@@ -238,22 +238,23 @@ pub struct Peer {
     /// The hash of the peer's cluster lock, once it has reported one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock_hash: Option<Root>,
-    /// Whether the peer can do the duties of all validators in its lock. `None` if it does not report this.
+    /// Whether the peer reports that it is ready to sign for every validator in its own cluster lock (see `lock_hash`). `None` if it does
+    /// not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_able: Option<bool>,
-    /// Whether the peer has a backup of all its key shares for its lock. `None` if it does not report this.
+    /// Whether the peer has a backup of all its key shares for the cluster lock that it uses. `None` if it does not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_backup: Option<bool>,
 }
 
-/// The protocol that the cluster's nodes use with each other. Also lists the nodes that slow the cluster down, by needing Charon's protocol
-/// or unblinded blocks.
+/// The consensus protocol that the cluster's nodes use with each other. Also lists the nodes that need Charon's protocol or unblinded
+/// blocks. Both slow the cluster down, because the nodes must send each other much more data per block.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
     /// `fast` for Phalanx's own consensus protocol, or `charon` for the slower one that is compatible with Obol's Charon client.
     pub name: String,
-    /// The nodes that support only Charon's protocol.
+    /// The nodes that support only Charon's consensus protocol, and not Phalanx's faster one.
     pub old_peers: Vec<String>,
     /// The nodes that need unblinded blocks, because their validator clients cannot sign blinded ones.
     pub full_block_nodes: Vec<String>,
@@ -261,7 +262,7 @@ pub struct Protocol {
     pub lines: Vec<String>,
 }
 
-/// The beacon nodes of the cluster.
+/// The status section on beacon nodes: the health of this node's own, the cluster's client diversity, and any chain split.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BeaconNodes {
@@ -288,7 +289,7 @@ pub struct OwnBeaconNode {
     /// The beacon node's health, under the same name as in the metrics: `healthy`, `idle`, `syncing`, `behind`, `unreliable`,
     /// `no_execution`, `other_fork` or `down`.
     pub condition: String,
-    /// A human-readable description of the condition.
+    /// A human-readable description of the beacon node's health (the `condition` field).
     pub text: String,
     /// What to do, if the beacon node is unhealthy.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -326,13 +327,14 @@ pub struct Exposure {
     /// The worst effect that a bug in a single consensus or execution client could have on the cluster. Considers only the clients that the
     /// operators' nodes have reported.
     pub harm: Harm,
-    /// The operators whose nodes have not reported all the consensus and execution clients that they use. If there are any, `harm` may
-    /// understate the risk.
+    /// The operators whose nodes have not reported all the consensus and execution clients that they use. If there are any, the `harm`
+    /// field of this struct may understate the effect of a client bug.
     pub unknown: Vec<String>,
-    /// True if a node cannot attest because it enforces the two-client rule, and the cluster has no second client. That rule requires two
-    /// different consensus clients and two different execution clients to agree on the checkpoints.
+    /// True if a node cannot attest because it runs with `--two-client-rule`, and the cluster lacks a second consensus or execution client
+    /// implementation. That flag requires two different consensus clients and two different execution clients to agree on the attestation
+    /// checkpoints.
     pub lacks_second_client: bool,
-    /// A human-readable description of what a bug in a single client could do to the cluster, with advice.
+    /// A human-readable description of what a bug in a single consensus or execution client could do to the cluster, with advice.
     pub lines: Vec<String>,
 }
 
@@ -344,21 +346,22 @@ pub enum Harm {
     Nothing,
     /// A bug in a single consensus or execution client can stop the cluster.
     Stop,
-    /// A bug in a single consensus or execution client can lock the validators onto an invalid fork.
+    /// A bug in a single consensus or execution client can make the cluster attest to an invalid fork. The validators could then not return
+    /// to the valid chain without being slashed.
     WrongFork,
-    /// A value from another release that this one does not recognise.
+    /// The status came from another Phalanx release, and names a kind of harm that this release does not recognise.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
-/// The upcoming duties, and how long the node can restart without missing one.
+/// The upcoming duties, and how long the node can be offline for a restart without missing one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outlook {
     /// The known upcoming block proposals.
     pub proposals: Vec<(Slot, ValidatorIndex)>,
-    /// How many validators are in the sync committee.
+    /// How many of the cluster's validators are in the current sync committee.
     pub sync_members: usize,
     /// The number of full slots without a duty, starting at the next slot. Zero while a duty is in progress.
     pub quiet_slots: u64,
@@ -418,14 +421,16 @@ pub struct DutyStatus {
     /// slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub published: Option<i64>,
-    /// The number of validator signatures that the duty requires.
+    /// How many signed messages, such as attestations, the duty requires: one per validator, or one for each of a validator's sync
+    /// subcommittees.
     pub expected: usize,
-    /// The number of validator signatures that a beacon node has accepted.
+    /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
-    /// The reason codes for the signatures that were missed.
+    /// Why some or all of the duty's messages were missed, as machine-readable codes from `Reason::code`. The `reasons` field explains each
+    /// code.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub missed: BTreeSet<String>,
-    /// The nodes that have signed.
+    /// The peer indices of the nodes that have sent a partial signature for this duty.
     pub signers: BTreeSet<u8>,
     /// When each node's first partial signature arrived, in milliseconds from the start of the duty's slot. Keyed by operator index.
     pub signed_by: BTreeMap<u8, i64>,
@@ -434,7 +439,7 @@ pub struct DutyStatus {
     /// The slot of the first block that includes any of the duty's signatures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub included_in: Option<Slot>,
-    /// The number of published signatures that the chain should have included by now, but has not.
+    /// How many of the duty's published messages, such as attestations, should be in a block by now but are not.
     pub left_out: Option<usize>,
     /// Help text for the operator, for when the duty's messages were published but not included in a block.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -449,8 +454,8 @@ pub struct DutyStatus {
     /// The consensus leader's node name, if the duty was missed because the leader did not publish the decided block or send its payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_leader: Option<String>,
-    /// The display name of the operator whose node led consensus and then failed to publish the block or send its payload. The
-    /// `failed_leader` field has that node's name.
+    /// The display name of the operator whose node led consensus, and then failed to publish the block or send the block's execution
+    /// payload. `failed_leader` identifies the same node, but by its node name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_operator: Option<String>,
 }
@@ -463,7 +468,7 @@ pub enum Outcome {
     Open,
     /// All of the duty's signatures were published.
     Done,
-    /// The duty needs one signed message per validator or sync subcommittee, and only some of them were published.
+    /// Only some of the duty's signed messages were published, such as the attestations of two validators out of three.
     Part,
     /// None of the duty's signatures were published.
     Missed,

@@ -27,19 +27,21 @@ pub enum ChangeKind {
     Other,
 }
 
-/// What the operator should do next about a finding. Operators are identified by name.
+/// What the operator should do next about a diagnosed problem (`Finding`). Variants that concern another operator hold that operator's
+/// display name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Step {
-    /// Check that the beacon node is running and reachable.
+    /// A beacon node is down, so the operator should check that it is running and reachable.
     StartBeaconNode,
     /// Wait for a beacon node that is syncing.
     AwaitSync,
-    /// Find out why a beacon node is not importing blocks.
+    /// A beacon node has fallen behind, so the operator should find out why it is not importing blocks.
     CatchUp,
-    /// The operator should find out why a beacon node is not importing blocks. Replaces `CatchUp` while the cluster's beacon nodes are on
-    /// different forks (a chain split).
+    /// A beacon node has fallen behind during a chain split, in which the cluster's beacon nodes are on different forks. The operator
+    /// should find out why it is not importing blocks.
     CatchUpInSplit,
-    /// Check a block explorer, because none of the cluster's beacon nodes is importing blocks.
+    /// None of the cluster's beacon nodes is importing blocks, so the operator should check in a block explorer whether the chain is still
+    /// advancing.
     CompareWithExplorer,
     /// Restore the P2P connectivity of a beacon node that is stuck without peers.
     ReconnectBeaconNode {
@@ -47,7 +49,7 @@ pub enum Step {
         /// `--beacon-node-endpoints`. A fallback beacon node would not help, because it does not take over while a main one still responds.
         needs_second_main: bool,
     },
-    /// Check the log and system load of a beacon node that returns no usable responses.
+    /// A beacon node returns no usable responses and may be overloaded, so the operator should check its log and system load.
     RelieveBeaconNode,
     /// Make sure that the execution client is running and synced, so that it can verify blocks.
     RepairExecutionClient,
@@ -66,11 +68,12 @@ pub enum Step {
     SpeedUpBuilding,
     /// Find out why an execution client has no transactions to put in blocks.
     FillTransactionPool,
-    /// Make sure that a beacon node builds blocks for the cluster's fee recipient.
+    /// The operator should make sure that nothing overrides the cluster's fee recipient in the blocks that a beacon node builds.
     CorrectFeeRecipient,
     /// Check that this node's signer is running and has all key shares.
     StartSigner,
-    /// Find out why a running signer skips one kind of duty.
+    /// This node's signer or validator client is running, but failed to sign a duty such as a block. The operator should look for the error
+    /// in its log.
     ReadSignerLog,
     /// Check this node's network connection.
     CheckOwnNetwork,
@@ -99,14 +102,15 @@ pub enum Step {
     ReadReport,
     /// The operator should fix the problem that keeps this node from being ready to sign. The field identifies that problem.
     BecomeReady(Readiness),
-    /// Remove the cause of a missed duty. The advice text is looked up from the `Reason` for the miss and the kind of duty.
+    /// The operator should fix the cause of a missed duty. The fields are the reason for the miss and the kind of duty, which together
+    /// select the advice text.
     EndReason(Reason, DutyKind),
     /// Suggest a cluster change of this kind. The string holds the instructions.
     Suggest(ChangeKind, String),
-    /// Advice given as plain text, for cases that the code does not need to tell apart.
+    /// Advice given as plain text. Used for advice that no code needs to match on, and so has no variant of its own.
     Described(String),
-    /// The default after a `Finding` is deserialised from JSON. The JSON has the advice to the operator only as text, so the original
-    /// variant is unknown.
+    /// A placeholder for a `Finding::action` that was read from JSON. The JSON contains only the text of the advice, and does not say which
+    /// variant produced it.
     #[default]
     Unreported,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// The validator has too little stake on chain, or none, and no beacon node has reported whether a deposit is queued.
+    /// The validator is not fully funded on chain, but a deposit may be queued for it. No beacon node has reported whether one is.
     Unknown,
     /// The validator has no valid deposit.
     Unpaid,

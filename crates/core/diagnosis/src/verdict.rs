@@ -113,8 +113,10 @@ fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
     }
 }
 
-/// Sets `is_symptom` on each finding that advises the same fix as an earlier finding of another kind. With `findings` ordered costliest
-/// first, each fix is then shown once, with the costliest problem that it resolves.
+/// Marks each problem that advises the same fix as an earlier problem of another kind, by setting `is_symptom`. Marked problems are left
+/// out of the operator's to-do list.
+///
+/// Pass the most serious problems first, so that each fix is shown once, with the worst problem that it resolves.
 fn mark_repeated_steps<'a>(findings: impl Iterator<Item = &'a mut Finding>) {
     let mut earlier: Vec<&Finding> = Vec::new();
     for finding in findings {

@@ -38,7 +38,8 @@ pub(crate) struct Announcements {
     /// reconnect, and a message found here is not verified again.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
     /// The messages that this node wants to broadcast, but that are not serialized yet. The key ceremony leaves the wire encoding to its
-    /// caller. Only once the bytes come back can it ask every operator to sign them, as each broadcast requires.
+    /// caller, which passes the bytes back in `Input::Encoded`. Only then can this node ask every operator to sign the message, as each
+    /// broadcast requires.
     drafts: BTreeMap<Topic, Announcement>,
     own: BTreeMap<Topic, OwnAnnouncement>,
 }
@@ -54,8 +55,9 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Takes the first step of broadcasting `content`: asks the caller to serialize it. The caller then passes the bytes to
-    /// [`Self::begin`], which collects every operator's signature of them.
+    /// Takes the first step of broadcasting `content`: adds a request to `out` for the key ceremony's caller to serialize it. The resulting
+    /// bytes then go to [`Self::begin`], which asks every operator to sign them. The signatures prove that all operators receive the same
+    /// content.
     pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
@@ -167,8 +169,10 @@ impl Announcements {
         }
     }
 
-    /// Returns the peers that have yet to sign this node's first pending broadcast message. A broadcast needs every operator's signature,
-    /// which guarantees that all operators receive the same content.
+    /// Returns the peers that have yet to sign this node's pending broadcast message. If several messages are pending, only the first in
+    /// `Topic` order counts.
+    ///
+    /// A broadcast needs every operator's signature. Each operator signs only one version, so all operators receive the same content.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let Some(incomplete) = self.own.values().find(|own| own.fully_endorsed.is_none()) else {
             return Vec::new();

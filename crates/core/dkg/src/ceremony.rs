@@ -21,10 +21,10 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Returns true if the output reports that the key ceremony has finished or failed, or cleans up after a failure.
+/// Returns true if the output ends the key ceremony: it reports success or failure, or cleans up after a failure.
 ///
-/// After a restart, the caller rebuilds the ceremony's state by replaying its saved inputs. [`Ceremony::resume`] keeps only these final
-/// outputs from the replay, and emits any pending requests again.
+/// After a restart, the caller replays the ceremony's saved inputs, which produces all earlier outputs again. Of those,
+/// [`Ceremony::resume`] keeps only the final ones, so that the caller still acts on the result without repeating the other steps.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -149,8 +149,8 @@ impl Ceremony {
         self.draft.lock()
     }
 
-    /// Returns this node's key shares for `lock`, a finished lock from another operator. Returns `None` if this ceremony did not produce
-    /// that lock.
+    /// Returns this node's key shares for `lock`, a fully signed cluster lock obtained from another operator. Returns `None` if this key
+    /// ceremony did not produce that lock.
     ///
     /// The caller must have verified the lock. A valid lock proves that all operators have their shares. So a node that missed the last
     /// stages of the ceremony can finish with that lock.
@@ -170,8 +170,8 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether the other operators can complete the lock without this node. That is true once this node has signed the lock. For a leaving
-    /// node, it is true once the node has nothing more to sign.
+    /// Whether the other operators can collect all signatures for the new cluster lock without further help from this node. That is true
+    /// once this node has signed the lock. If this node is leaving the cluster, it is true once the node has nothing more to sign.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -181,8 +181,9 @@ impl Ceremony {
         self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_stage_begun)
     }
 
-    /// Returns the last epoch in which the old shares may sign, if this ceremony replaces shares. The epoch is known before any operator
-    /// signs the new lock.
+    /// In a resharing, returns the last epoch in which the key shares that are being replaced may sign. Returns `None` in other key
+    /// ceremonies, if any node might run Charon, or if the epoch is not known yet. If there is such an epoch, it is known before any
+    /// operator signs the new cluster lock.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.handover.last_epoch(&self.plan)
     }
@@ -313,8 +314,8 @@ impl Ceremony {
     /// Returns operators whose partial signatures are still missing in the key ceremony's current stage. An empty list means that this node
     /// is waiting for none.
     ///
-    /// The list may not name all of them. For example, deposits are signed separately for each amount, and only the amount with the most
-    /// missing signatures is considered.
+    /// The list may be incomplete. For example, operators send a separate batch of signatures for each deposit amount, such as 1 ETH and 32
+    /// ETH. Only the batch with the most missing signatures is considered.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
@@ -375,7 +376,8 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Returns whether all operators have done the current stage's work. If so, the stage's result is stored in the lock draft.
+    /// Returns whether all operators have done the work of the key ceremony's current stage. If so, any resulting keys or signatures are
+    /// added to the new cluster lock that is being built (`self.draft`).
     fn try_finish_stage(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         match self.stage {
             Stage::Gathering | Stage::Done | Stage::Leaving => Ok(true),
@@ -394,8 +396,8 @@ impl Ceremony {
         }
     }
 
-    /// Advances key generation. In a resharing, also collects the operators' reports that determine the last epoch in which the old key
-    /// shares may sign.
+    /// Runs key generation as far as the messages received so far allow. In a resharing, also collects each old operator's report of the
+    /// latest epoch in which it has signed. These reports determine the last epoch in which the old key shares may sign.
     ///
     /// Once the keys and all required reports are there, starts building the new cluster lock and returns true.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
@@ -416,7 +418,11 @@ impl Ceremony {
         Ok(is_finished)
     }
 
-    /// Verifies the signatures of the current stage, and stores them in the lock draft. All signatures must have arrived.
+    /// Verifies the signatures that the operators have exchanged in `self.stage`, and adds them to the cluster lock under construction
+    /// (`self.draft`). All of them must have arrived.
+    ///
+    /// Does nothing in `Stage::Deposits`. The deposit signatures are verified in `Stage::Registrations`, in one batch with the builder
+    /// registrations.
     fn add_signatures_to_draft(&mut self) -> Result<(), Failure> {
         match self.stage {
             Stage::Registrations => {
@@ -455,7 +461,8 @@ impl Ceremony {
         }
     }
 
-    /// Signs the lock hash with this node's identity key. A node that is leaving the cluster sends the placeholder `LEAVING` instead.
+    /// Signs the new cluster lock's hash with this node's identity key, and starts broadcasting the signature. A node that is leaving the
+    /// cluster sends fixed placeholder bytes (`LEAVING`) instead of a signature.
     fn sign_with_node_key(&mut self, out: &mut Vec<Output>) {
         let signature = if self.is_leaving() {
             LEAVING.to_vec()

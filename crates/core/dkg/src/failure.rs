@@ -53,10 +53,11 @@ pub enum Cause {
          operators must start over"
     )]
     EarlierAttempt(Topic),
-    /// The operator's message does not have exactly one entry for each validator.
+    /// The operator's message does not have exactly one entry for each validator. The string names the kind of entry, such as "commitments"
+    /// or "shares".
     #[error("it sent {0} for validators that are not part of this key ceremony")]
     Validators(&'static str),
-    /// A commitment of the wrong length, or with invalid points.
+    /// The operator's commitment to its secret polynomial has the wrong length, or contains invalid curve points.
     #[error("its commitment for validator {validator} is invalid: {problem}")]
     Commitment {
         /// The validator's index among the validators that this key ceremony covers, from 0.
@@ -79,27 +80,30 @@ pub enum Cause {
     /// Two operators announced the same ephemeral key. The ceremony cannot determine which operator copied the key.
     #[error("operators {} and {} announced the same DKG key: one copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
-    /// The operator announced its public key shares, but they differ from those in the running cluster's lock.
+    /// The operator at fault announced public keys for its existing key shares that differ from those in the current cluster lock.
     #[error("its key shares do not match the cluster lock")]
     OldShares,
     /// The operator sent a message that belongs to another ceremony.
     #[error("its message belongs to a different key ceremony")]
     Session,
-    /// The message is not validly signed with the operator's ephemeral key for this ceremony.
+    /// The message is not validly signed with the sender's temporary DKG key, which it announced at the start of this key ceremony.
     #[error("its message is not signed with its DKG key")]
     Unsigned,
-    /// The operator sent a message that it is not allowed to send. Usually the message claims a different sender, or names an operator that
-    /// does not take part. This cause also covers a message that does not fit the operator's role, and too many messages.
+    /// The operator sent a message that it is not allowed to send. Usually the message has a wrong operator index: it claims a different
+    /// sender, or names an operator that does not take part. Despite its name, this variant also covers a message that does not fit the
+    /// operator's role, and too many messages.
     #[error("its message claims to be from other operators, or refers to operators who are not taking part")]
     OperatorIndex,
-    /// The operator sent two different messages of the same kind for one validator.
+    /// The operator at fault sent two different messages of the same kind for one validator. The field is the validator's index in the key
+    /// ceremony.
     #[error("it previously sent a different message for validator {0}")]
     Contradiction(u32),
-    /// In a resharing, the dealer distributed a secret other than its old key share.
+    /// In a resharing, the dealer distributed a secret other than its old key share. The field is the validator's index in the key
+    /// ceremony.
     #[error("it reshared something other than its old key share for validator {0}")]
     OldShare(u32),
-    /// At least `threshold` members have complained about the same dealer. So at least one honest member got no valid share from that
-    /// dealer. The field is the validator's position in the ceremony.
+    /// At least `threshold` operators have complained that the same dealer (an operator that distributes shares) sent them no valid share.
+    /// That is too many for all of them to be lying. The field is the validator's index among those in the key ceremony.
     #[error(
         "it did not send valid key shares for validator {0}, according to so many operators that they cannot all be lying"
     )]
@@ -120,8 +124,10 @@ pub enum Cause {
         "operator {} complained about its key share from operator {}, who did not reveal it: one of the two is lying", .1.0, .0.0
     )]
     UnansweredComplaint(PeerIndex, PeerIndex),
-    /// A share would be zero, and so known to everyone. This never happens by chance: a dealer must have chosen its polynomial after seeing
-    /// the other polynomials.
+    /// An operator's key share would be zero, and so known to everyone. The fields are that operator and the validator's index in the key
+    /// ceremony.
+    ///
+    /// This never happens by chance: some operator must have chosen its secret polynomial after seeing the others.
     #[error("operator {}'s key share for validator {} would be zero, which cannot happen by chance: start over", .0.0, .1)]
     ZeroShare(PeerIndex, u32),
     /// The operator announced public keys that differ from those that this node computed from all operators' polynomial commitments. The
@@ -144,7 +150,7 @@ pub enum Cause {
     HandoverTooLate {
         /// The last epoch in which the operators agreed to let the old key shares sign. It is earlier than `signed`.
         last: Epoch,
-        /// The latest epoch in which the old shares have signed.
+        /// The latest epoch in which this node has signed with the key shares being replaced.
         signed: Epoch,
     },
     /// The operator sent a message that cannot be decoded.

@@ -28,8 +28,8 @@ pub(crate) struct Frost {
     polynomials: Vec<Polynomial>,
     commitments: PerOperator<Vec<Commitment>>,
     shares: PerOperator<Vec<SecretKey>>,
-    /// The public keys that each operator claims to have computed. They are unverified until `is_agreed` compares them with our own
-    /// results.
+    /// The public keys that each operator claims to have computed: for each validator, its key and the key of that operator's share. They
+    /// are unverified until `is_agreed` compares them with our own results.
     claims: PerOperator<Vec<FrostKey>>,
     computed: Vec<Keys>,
 }
@@ -132,8 +132,8 @@ impl Frost {
         Ok(())
     }
 
-    /// Computes the keys of all validators, and returns our round 2 announcement. Returns `None` if a dealer's message is missing, or if
-    /// the keys were already computed.
+    /// Computes the keys of all validators, and returns the public keys for this node to broadcast in FROST's second round. Returns `None`
+    /// if some operator's commitments or secret shares have not arrived, or if the keys were already computed.
     pub(crate) fn compute(&mut self) -> Result<Option<Announcement>, Failure> {
         let is_already_computed = !self.computed.is_empty();
         let is_deal_missing = !self.missing_deals().is_empty();
@@ -238,7 +238,8 @@ impl Frost {
 }
 
 impl Keys {
-    /// Returns the public keys that an honest `member` announces for this validator in round 2.
+    /// Returns the public keys that operator `member` broadcasts in FROST's second round if it is honest: the validator's key, and the key
+    /// of that operator's share.
     fn claim(&self, validator: u32, member: PeerIndex) -> FrostKey {
         let share = self.shares[usize::from(member.0)].to_bytes();
         FrostKey { validator, group: self.group.to_bytes(), share }

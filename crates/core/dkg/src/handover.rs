@@ -18,8 +18,8 @@ use qbft::{PeerIndex, faults};
 use crate::per_operator::PerOperator;
 use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 
-/// The old key shares remain in use for this many epochs after the ceremony. Operators thus have about an hour to start their nodes with
-/// the new lock.
+/// After a resharing, the key shares being replaced remain in use for this many epochs. Operators thus have about an hour to start their
+/// nodes with the new cluster lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
 /// This node's progress in agreeing with the other operators on when the key shares being replaced expire. The old shares may sign through
@@ -90,8 +90,8 @@ impl HandoverAgreement {
         Ok(())
     }
 
-    /// Checks each operator's `SignedUpTo` announcement, which gives the last epoch in which its old key shares may have signed. The
-    /// announcement must have been made for this ceremony, and by the operator that sent it.
+    /// Checks that each `SignedUpTo` report was made for this key ceremony (`session`), and by the operator that sent it. A report gives
+    /// the last epoch in which that operator may have signed with the key shares being replaced.
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
         for (peer, (_, reported_hash)) in self.signed_up_to.iter() {
             if *reported_hash != hash_session_and_reporter(&session, peer) {
@@ -166,8 +166,8 @@ impl HandoverAgreement {
 /// Hashes the key ceremony's session ID together with `reporter`'s operator index. The hash goes into that operator's report of the latest
 /// epoch in which its old key shares may have signed. Nothing else in the signed report identifies its sender.
 ///
-/// Without this hash, a malicious operator could send an honest operator's report to some peers as its own, and its real report to the
-/// others. The peers would then disagree on when the old key shares expire.
+/// Without this hash, a malicious operator could pass off an honest operator's report as its own. It could send that copy to some peers,
+/// and its real report to the rest. The two groups would then compute different expiry epochs for the old key shares.
 fn hash_session_and_reporter(session: &Digest, reporter: PeerIndex) -> Digest {
     hash_bytes(&[&session[..], &[reporter.0]].concat())
 }

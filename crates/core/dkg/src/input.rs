@@ -32,28 +32,31 @@ pub enum Input {
         from: PeerIndex,
         /// The message that the peer wants to broadcast, such as its commitments or public keys.
         announcement: EncodedAnnouncement,
-        /// Identifies the peer's request. `Output::Endorse` returns this ID together with this node's signature.
+        /// Identifies the peer's request that this node sign its broadcast message. `Output::Endorse` returns this ID together with this
+        /// node's signature.
         request_id: RequestId,
     },
-    /// A peer has signed (endorsed) a message that this node wants to broadcast.
+    /// A peer has signed (endorsed) a message that this node wants to broadcast. A broadcast needs every operator's signature, so that its
+    /// sender cannot give peers different versions.
     Endorsement {
         /// The peer that signed the message which this node wants to broadcast. In a key ceremony, a broadcast is valid only once every
         /// operator has signed it, so that nobody can send different versions to different peers.
         by: PeerIndex,
         /// Identifies which of this node's broadcast messages the peer signed. A node broadcasts at most one message per topic.
         topic: Topic,
-        /// The peer's signature of the announcement's digest.
+        /// The peer's signature over the hash of the message that this node wants to broadcast.
         signature: Vec<u8>,
     },
-    /// A peer has broadcast a message, such as its commitments or public keys. Every operator has signed (endorsed) it, which shows that
-    /// all of them saw the same content.
+    /// A peer has broadcast a message, such as its commitments or public keys. The peer first collected every operator's signature
+    /// (endorsement) of the message, which shows that all of them saw the same content.
     Announced {
         /// The peer that sent the announcement.
         from: PeerIndex,
         /// The message that the peer broadcast, with every operator's signature.
         announcement: EndorsedAnnouncement,
     },
-    /// A dealer's shares for this node.
+    /// A peer sent the secret shares that it generated for this node in FROST key generation. This node adds up all operators' shares to
+    /// get its key shares.
     Shares {
         /// The dealer that sent the shares.
         from: PeerIndex,
@@ -88,11 +91,13 @@ pub enum Input {
         /// The reason that the peer gave.
         why: String,
     },
-    /// The response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo): the last epoch in which this node's old key shares
-    /// may have signed. This is the current epoch, or the latest epoch in their slashing protection database if that is higher.
+    /// In a resharing, an upper bound on the epochs in which this node has signed with the key shares being replaced. It is the current
+    /// epoch, or the latest epoch in their slashing protection database if that is higher.
+    ///
+    /// This is the response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo).
     SignedUpTo(Epoch),
-    /// The ledger has durably stored the last epoch in which the old key shares may sign. This is the response to
-    /// [`Output::PromiseHandover`](crate::Output::PromiseHandover).
+    /// In a resharing, the slashing protection database has durably stored the last epoch in which the old key shares may sign before the
+    /// new ones take over. This is the response to [`Output::PromiseHandover`](crate::Output::PromiseHandover).
     HandoverPromised,
     /// In a resharing, the operators agreed on a last epoch in which the old key shares may sign, but this node's slashing protection
     /// database shows that its shares have already signed in a later one. The field is that later epoch.

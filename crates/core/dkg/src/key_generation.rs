@@ -16,12 +16,13 @@ pub(crate) enum KeyGeneration {
 }
 
 impl KeyGeneration {
-    /// Selects the algorithm:
+    /// Selects the distributed key generation algorithm, FROST or Pedersen:
     ///
-    /// - A resharing always uses Pedersen.
-    /// - Adding validators to an existing cluster uses FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of
-    ///   Pedersen lets a few colluding operators choose and learn a new key.
-    /// - Any other ceremony uses the definition's algorithm. This includes creating a cluster, which might have Charon nodes.
+    /// - A resharing, which makes new shares of existing keys, always uses Pedersen.
+    /// - Adding validators to an existing cluster uses FROST if all nodes are known to run Phalanx. The reason is that Pedersen, as
+    ///   implemented by Charon (Obol's distributed validator client), lets a few colluding operators choose and learn a new key.
+    /// - Any other key ceremony uses the algorithm named in the cluster definition. This includes creating a cluster, which might have
+    ///   Charon nodes.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         if plan.is_reshare() {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
@@ -107,8 +108,8 @@ impl KeyGeneration {
         pedersen.take(plan, from, message)
     }
 
-    /// Resends the key generation messages that a reconnected peer may have missed. Excludes the broadcast messages that all operators must
-    /// sign, which `Announcements::resend` handles.
+    /// Resends the key generation messages that a reconnected peer may have missed. Excludes announcements, such as FROST commitments,
+    /// which every operator countersigns before they are broadcast. `Announcements::resend` handles those.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         match self {
             KeyGeneration::Frost(frost) => {
@@ -121,7 +122,8 @@ impl KeyGeneration {
         }
     }
 
-    /// Returns the hash of all operators' ephemeral keys, once they are all known. Returns `None` for FROST, which has no such keys.
+    /// Returns a hash that identifies this run of the key generation. It covers the one-time public keys that the operators generate for
+    /// Pedersen's algorithm, so it is `None` until all have arrived. Always `None` for the FROST algorithm, which has no such keys.
     pub(crate) fn session(&self) -> Option<Digest> {
         match self {
             KeyGeneration::Frost(_) => None,
@@ -129,7 +131,7 @@ impl KeyGeneration {
         }
     }
 
-    /// The operators whose messages are missing.
+    /// Returns the operators whose messages the current step of key generation is waiting for.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         match self {
             KeyGeneration::Frost(frost) => frost.missing(),

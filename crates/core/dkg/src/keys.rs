@@ -10,7 +10,7 @@ pub(crate) struct Keys {
     pub(crate) group: GroupPublicKey,
     /// The public keys of all shares, indexed by share number minus one.
     pub(crate) shares: Vec<SharePublicKey>,
-    /// Our own share.
+    /// This node's share of the validator's secret key.
     pub(crate) secret: SecretKey,
 }
 

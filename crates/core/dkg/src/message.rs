@@ -46,18 +46,18 @@ pub enum Announcement {
     FrostCommitments(Vec<FrostCommitment>),
     /// The public keys that the operator computed for each validator.
     FrostKeys(Vec<FrostKey>),
-    /// The node's signature of the lock hash: 65 bytes, `R ‖ S ‖ V`. An operator that leaves the cluster sends [`LEAVING`] instead.
+    /// The node's signature of the new cluster lock's hash: 65 bytes, `R ‖ S ‖ V`. An operator that leaves the cluster sends the fixed
+    /// placeholder [`LEAVING`] instead.
     NodeSignature(Vec<u8>),
     /// The operator's ephemeral key for Pedersen's algorithm.
     PedersenKeys(PedersenKeys),
-    /// In a resharing, the operator's report of how far it has signed with the key shares being replaced. The reported epoch is an upper
-    /// bound.
+    /// In a resharing, the operator's report that it has not signed in any epoch after `epoch` with the key shares being replaced.
     SignedUpTo {
-        /// The latest epoch in which the sender may have signed so far with the key shares being replaced. The operators compute the
-        /// shares' expiry epoch from these reports.
+        /// The latest epoch in which the sender may have signed so far with its current key shares, which the resharing replaces. From all
+        /// these reports, the operators compute the last epoch in which those shares may sign.
         epoch: Epoch,
-        /// A hash that covers the sender's peer index and all operators' ephemeral keys. So nobody can replay this announcement in another
-        /// operator's name, or in a later attempt.
+        /// A hash of the sender's peer index and the one-time public keys that all operators generated for this key ceremony. So nobody can
+        /// replay this message in another operator's name, or in a later key ceremony.
         session: Digest,
     },
 }
@@ -101,11 +101,11 @@ pub struct FrostKey {
 /// A key ceremony broadcast message, together with its serialised bytes and the hash that operators sign for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedAnnouncement {
-    /// The key ceremony broadcast message that `wire` encodes.
+    /// The message (announcement) that an operator broadcasts to all others, in decoded form.
     pub content: Announcement,
     /// The hash of this broadcast message. Every operator signs it, which shows that all of them saw the same content.
     pub digest: Digest,
-    /// The announcement's bytes on the wire, which this crate does not interpret.
+    /// The serialised form of `content`, as sent to peers. This crate does not interpret these bytes.
     pub wire: Arc<[u8]>,
 }
 
@@ -113,7 +113,8 @@ pub struct EncodedAnnouncement {
 /// signatures are ordered by operator index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
-    /// The message being broadcast, such as an operator's commitments or public keys, with the digest that the operators signed.
+    /// The message being broadcast, such as an operator's commitments or public keys, together with its hash. Every operator signed that
+    /// hash to show that all of them saw the same content.
     pub announcement: EncodedAnnouncement,
     /// Each operator's 65-byte signature of `announcement.digest`, the hash of the message.
     pub signatures: Vec<Vec<u8>>,
@@ -137,7 +138,8 @@ impl fmt::Debug for Share {
 /// The kinds of message that are signed with the key shares during a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignedObject {
-    /// The new validators' deposit messages for one amount. The number is an index into the cluster's deposit amounts, in ascending order.
+    /// The new validators' deposit messages for one amount. The number is an index into the cluster's list of deposit amounts, which is
+    /// sorted smallest first.
     Deposits(u8),
     /// The validators' builder registrations.
     Registrations,

@@ -19,7 +19,7 @@ pub struct RequestId(pub u64);
 /// peer reconnects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Report to all peers that this node has reached this step.
+    /// Report to all peers that this node has reached this step of the key ceremony. Steps are counted from 0.
     Step(u64),
     /// Serialize a message that this node wants to broadcast, and pass the bytes back to the ceremony as
     /// [`Input::Encoded`](crate::Input::Encoded).
@@ -71,20 +71,21 @@ pub enum Output {
     Signatures {
         /// The peer to send the signatures to.
         to: PeerIndex,
-        /// This node's partial signatures, one for each validator.
+        /// This node's partial signatures, one for each validator. They sign the deposits, the builder registrations or the cluster lock
+        /// hash.
         set: Arc<SignatureSet>,
     },
     /// Query the slashing protection database for the last epoch in which this node signed with the key shares that are being replaced.
     /// Respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     RequestSignedUpTo,
-    /// Store this epoch in the ledger as the last epoch in which the old key shares may sign. Respond with
-    /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
+    /// In a resharing, store this epoch in the slashing protection database as the last in which the old key shares may sign before the new
+    /// ones take over. Respond with [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.
     PromiseHandover(Epoch),
     /// Remove the last signing epoch that `PromiseHandover` stored for the old key shares in the slashing protection database. The
     /// resharing has failed and there will be no new shares, so the old ones must be able to keep signing.
     WithdrawHandover,
-    /// Write the result to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
+    /// Write the new cluster lock and this node's key shares to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
     /// The ceremony is over, and all operators have their keys.
     Finished,
@@ -97,9 +98,11 @@ pub enum Output {
 pub struct CeremonyResult {
     /// The new cluster lock, already verified. Its hash is signed with every validator key share, and with every node's identity key.
     pub lock: Lock,
-    /// The node's share of each validator, in the lock's order.
+    /// This node's key share for each validator, in the order in which the cluster lock lists the validators.
     pub shares: Vec<SecretKey>,
-    /// The last epoch in which the replaced shares may sign. There is no such epoch if Charon nodes take part in the resharing. In that
-    /// case, all nodes must be stopped for two epochs before the new shares are used.
+    /// In a resharing, the last epoch in which the replaced key shares may sign. `None` for any other key ceremony.
+    ///
+    /// Also `None` if nodes may run Charon (Obol's distributed validator client), which cannot agree on such an epoch. All nodes must then
+    /// be stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
     pub last_old_epoch: Option<Epoch>,
 }

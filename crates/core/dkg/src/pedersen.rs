@@ -236,10 +236,10 @@ impl Pedersen {
         out.extend(current.iter().flat_map(Instance::sent).map(send));
     }
 
-    /// Returns a hash that identifies this run of the key generation. It covers the one-time public keys that the operators generated for
-    /// the run, so it is `None` until all have arrived.
+    /// Returns a hash that identifies this key ceremony. It covers the one-time public keys that the operators generated for the ceremony,
+    /// so it is `None` until all have arrived.
     ///
-    /// Each validator has its own such hash, and the first validator's stands for the whole run.
+    /// The protocol derives a separate session hash for each validator. This returns the first validator's.
     pub(crate) fn session(&self) -> Option<Digest> {
         self.instances.first().map(Instance::session)
     }
@@ -279,8 +279,11 @@ impl Pedersen {
         Ok(true)
     }
 
-    /// Returns the operators that the current batch of validators is waiting for. It waits first for their key generation messages, and
-    /// then for the public keys of their new key shares. Fails if a peer's public keys differ from the ones we computed.
+    /// Returns the operators whose messages this node still needs for the current batch. Keys are generated for one batch of validators at
+    /// a time.
+    ///
+    /// This node waits first for the operators' key generation messages, and then for the public keys of their new key shares. Fails if a
+    /// peer's public keys differ from the ones we computed.
     fn awaited(&self, plan: &Plan) -> Result<Vec<PeerIndex>, Failure> {
         if let Some(instance) =
             self.instances[self.current.clone()].iter().find(|instance| !instance.is_settled())
@@ -308,10 +311,11 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether `peer` has announced the expected public key share for the validator at `position`.
+    /// Whether the ceremony can stop waiting for `peer` to announce its public key share for the validator at `position`.
     ///
-    /// A peer that is leaving the cluster has no new share, and announces an empty key instead. If all nodes are known to run Phalanx, this
-    /// returns true for a leaving peer without waiting for that announcement.
+    /// - A peer that gets a new share must have announced the expected key.
+    /// - A departing peer has no new share, and must have sent an empty announcement. This matters only to nodes that run Obol's Charon
+    ///   client, which must receive it before the next validator begins. So if all nodes run Phalanx, there is no wait.
     fn has_announced_share_key(
         &self,
         plan: &Plan,

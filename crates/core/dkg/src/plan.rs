@@ -25,7 +25,7 @@ pub struct Plan {
     pub key: NodeKey,
     me: PeerIndex,
     nodes: BTreeMap<PeerIndex, Operator>,
-    /// The operators that hold a share after the ceremony, indexed by share number minus one.
+    /// The operators that hold a key share after the key ceremony. Shares are numbered from 1, so entry `i` holds share `i + 1`.
     members: Vec<PeerIndex>,
     threshold: u8,
     purpose: Purpose,
@@ -42,7 +42,8 @@ pub(crate) enum Purpose {
     Reshare(Box<OldCluster>),
 }
 
-/// The existing cluster that a ceremony modifies: its current lock and keys, plus the new definition and the joining operators.
+/// The existing cluster that a key ceremony modifies: its current cluster lock and keys, plus its configuration after the change (the new
+/// cluster definition) and the joining operators.
 #[derive(Clone, Debug)]
 pub(crate) struct OldCluster {
     pub(crate) lock: Lock,
@@ -54,7 +55,7 @@ pub(crate) struct OldCluster {
     pub(crate) threshold: u8,
     /// The cluster definition as it will be after the change. It goes into the new cluster lock.
     pub(crate) new_definition: Definition,
-    /// The operators that take part and have no old share.
+    /// The operators that join the cluster in this key ceremony, and so have no key shares yet.
     pub(crate) joining: Vec<PeerIndex>,
     pub(crate) compatibility: Compatibility,
 }
@@ -175,7 +176,8 @@ impl Plan {
         &self.purpose
     }
 
-    /// Returns the running cluster if this ceremony is a resharing. Returns `None` otherwise, even if the ceremony adds validators.
+    /// Returns the existing cluster if this key ceremony replaces its key shares (a resharing). Returns `None` if the ceremony creates a
+    /// cluster or adds validators.
     pub(crate) fn cluster_to_reshare(&self) -> Option<&OldCluster> {
         if let Purpose::Reshare(old) = &self.purpose { Some(old) } else { None }
     }
@@ -222,7 +224,8 @@ impl Plan {
         self.nodes.contains_key(&peer) && !is_joining
     }
 
-    /// Returns the existing keys, if the ceremony only adds validators. Otherwise returns an empty list.
+    /// Returns the existing validators' keys if this key ceremony adds validators, which leaves those keys unchanged. Otherwise returns an
+    /// empty list: a new cluster has no keys yet, and a resharing replaces all shares.
     pub(crate) fn kept_keys(&self) -> Vec<Keys> {
         let Purpose::MoreValidators(old) = &self.purpose else { return Vec::new() };
         let keep = |(keys, secret): (&ValidatorKeys, &SecretKey)| Keys {

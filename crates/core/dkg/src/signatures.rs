@@ -30,8 +30,8 @@ pub(crate) struct Signatures {
 }
 
 impl Signatures {
-    /// Signs one root for each validator with our shares, and sends the signatures to all peers. Does nothing if this node is leaving the
-    /// cluster.
+    /// Signs `object` with this node's key shares, and sends the partial signatures to all peers. `roots` holds the signing root of
+    /// `object` for each validator in `keys`. Does nothing if this node is leaving the cluster.
     pub(crate) fn sign(
         &mut self,
         plan: &Plan,
@@ -59,8 +59,8 @@ impl Signatures {
     /// Stores a peer's partial signatures for later verification. `set` has one signature per validator, all for one purpose, such as
     /// deposits. A second set from this peer for the same purpose is ignored.
     ///
-    /// Decompressing BLS signatures is slow. To use the time spent waiting for other peers, the set is decompressed at once if this node
-    /// has already signed and `is_in_quorum` selects the peer.
+    /// Verification decompresses the signatures of only a threshold of operators, chosen by `is_in_quorum`. That step is slow. So if the
+    /// peer is one of them and this node has already signed, it is done now, while waiting for other peers.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -92,7 +92,8 @@ impl Signatures {
         self.sets.get(&object).unwrap_or(&none).missing(plan.members().iter().copied())
     }
 
-    /// Combines the partial signatures into one signature per object and validator, and verifies them all in one batch.
+    /// Combines the partial signatures into full ones, and verifies them all in one batch. `objects` lists what was signed, such as
+    /// deposits or builder registrations. For each entry, the result has one signature per validator.
     ///
     /// Call this only after the partial signatures of all operators have arrived.
     pub(crate) fn combine(

@@ -25,11 +25,13 @@ pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
-/// The backoff between retries of a beacon node request, while a validator client is waiting for the duty.
+/// The backoff between retries of a beacon node request for a duty's data. It applies only while a validator client may still be waiting
+/// for that data. After that, `LATE_RETRY_DELAY_MS` applies.
 const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 
-/// The delay between retries of a failed beacon node request, once no validator client is waiting for the duty. Consensus on an attestation
-/// may keep running for an epoch, and a struggling beacon node must not get a stream of requests for each such duty.
+/// The delay between retries of a failed beacon node request, once the validator client's request for the duty has timed out. Consensus on
+/// an attestation outlasts that request, and may keep running for an epoch. A struggling beacon node must not get a stream of requests for
+/// each such duty.
 const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
 /// How long after the start of the slot this node waits for its beacon node to build a block. That block is the reference for checking that
@@ -77,20 +79,22 @@ pub(crate) struct Agreement {
     /// True if one of this node's consensus messages has yet to be sent to the peers that speak only the protocol of Obol's Charon client.
     /// They need the full value attached for every hash in the message, and this node was missing one of those values.
     pub(crate) owes_old_peers: bool,
-    /// Whether nodes may skip a round before its timer expires. If so, a high round number does not imply that much time has passed.
+    /// Whether nodes may agree to end a stalled consensus round before its timer expires. If so, a high round number does not imply that
+    /// much time has passed.
     may_skip: bool,
-    /// When to revalidate the proposed values that this node has not accepted yet. From this time on, it may accept a value that differs
-    /// from its beacon node's view, such as an attestation to an unknown head (`is_late` has the other conditions). The time can fall in
-    /// the middle of a round.
+    /// When to validate again the consensus proposals that this node has not accepted yet. The time can fall in the middle of a round.
+    ///
+    /// Until then, the node normally accepts only proposals that match its beacon node's view. Afterwards, if consensus is still undecided,
+    /// it may also accept others, such as an attestation to a head that it does not know (see `Agreement::is_late`).
     pub(crate) relax_at: Option<Time>,
-    /// The time until which a validator client waits for the duty.
+    /// When a validator client's request for this duty's data times out, if it is still unanswered.
     respond_by: Time,
 }
 
 /// What the local beacon node has reported for the duty.
 #[derive(Debug, Default)]
 pub(crate) struct OwnView {
-    /// The value that this node proposes.
+    /// The data that this node proposes in consensus, such as a block or attestation data.
     pub(crate) value: Option<Value>,
     /// The attestation data that this node would sign.
     pub(crate) attestation: Option<AttestationData>,
@@ -102,47 +106,49 @@ pub(crate) struct OwnView {
     /// - For the parent of a proposed block: how many later blocks the proposal would orphan.
     /// - For the head that a proposed attestation votes for: the target checkpoint on its branch.
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
-    /// The parent, parent payload and payment of the block that the local beacon node built. The block that the consensus leader proposes
-    /// is checked against them.
+    /// A summary of the block that the local beacon node built: its parent, the execution payload that it builds on, and what it pays the
+    /// fee recipient. The block that the consensus leader proposes is checked against these.
     pub(crate) block: Option<OwnBlock>,
-    /// What each block's builder bid is worth in Gwei, keyed by block root. A payment that the chain does not enforce counts only up to
-    /// that builder's `trusted_gwei` in the cluster's builder list.
+    /// What the builder bid in each candidate block for this duty is worth in Gwei, keyed by block root. A builder may promise a payment on
+    /// top of the one that the chain enforces. That promise counts only up to the builder's `trusted_gwei` in the cluster's builder list.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
     /// The execution payload of each local beacon node's head block, keyed by block root. From Gloas on, a block contains only the hash of
     /// its payload, which arrives separately and may be missing.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
-    /// When to stop waiting for the local beacon node to build a block. Set only while this node needs that block as a reference to
-    /// validate the one that the consensus leader proposed.
+    /// When to stop waiting for the local beacon node to build a block. Set only while this node needs that block for comparison, to check
+    /// that the consensus leader's block builds on the right payload and pays enough.
     pub(crate) compare_at: Option<Time>,
     /// Why the latest data from the local beacon node, such as a block or attestation data, failed this node's own validation.
     pub(crate) refused: Option<Reason>,
-    /// For a payload attestation: the consensus round and time at which the beacon node first returned data that can no longer change.
-    /// Until then, the payload or its blobs might still arrive.
+    /// For a payload attestation: the consensus round and time at which the beacon node first returned final data. Before that, the data
+    /// could still change, because the payload or its blobs might yet arrive.
     ///
-    /// A node rejects proposals that differ from its own data for a fixed number of rounds. For this duty, those rounds start here instead
-    /// of at round 1.
+    /// For a fixed number of rounds, a node accepts only proposals that match its own data. For this duty, it counts those rounds from the
+    /// round stored here, instead of from round 1.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When this node stopped waiting for its beacon node's first response with the data to sign. The request either succeeded, failed or
-    /// became overdue.
+    /// When this node's first beacon node request for the duty's data succeeded, failed, or took so long that the node stopped waiting for
+    /// it. `None` until then.
     pub(crate) responded_at: Option<Time>,
-    /// When this node will request a block from its beacon node, if it has postponed that request. It does so if its clock is ahead of its
-    /// peers', because the slot has then not started for them yet.
+    /// When this node will request a block from its beacon node, if it has postponed that request. It postpones the request when its clock
+    /// is ahead of its peers', because the slot has not started for them yet.
     pub(crate) postponed_to: Option<Time>,
     /// When to give up waiting for the beacon node's response, and tell peers not to wait for this node's consensus vote or proposal. A
     /// later response is still used.
     ///
-    /// Not set for a block proposal, which would already be missed by then. Also not set if several beacon nodes are queried, which
-    /// `fan_out.check_at` covers.
+    /// Not set for a block proposal, because this time would be too late for a peer to take over. Also not set if several beacon nodes are
+    /// queried in parallel, since those requests have their own timer, `fan_out.check_at`.
     pub(crate) overdue_at: Option<Time>,
     /// Whether this node is currently fetching the duty's data to sign, from one beacon node or from several in parallel.
     pub(crate) fetching: bool,
-    /// The latest request for aggregates or sync contributions. It is kept to detect whether more validators were selected as aggregators
-    /// while the request was in flight.
-    pub(crate) requested: Option<Fetch>,
-    /// A fallback set of aggregates, which covers only some of the aggregators. The others were selected while the beacon node was handling
-    /// the request.
+    /// The parameters of the latest beacon node request for aggregates or sync contributions.
     ///
-    /// The node repeats the request for all aggregators. It proposes this fallback only if that request fails or is overdue.
+    /// More validators may be selected as aggregators while the request is in flight. The parameters show whether the response will be
+    /// missing their aggregates.
+    pub(crate) requested: Option<Fetch>,
+    /// The aggregates from a beacon node response that is incomplete, because more validators were selected as aggregators after the
+    /// request was sent.
+    ///
+    /// The node sends a second request, for all aggregators. It proposes the incomplete set only if the second request fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
     /// The pending requests and the responses so far, when several beacon nodes are queried in parallel for the duty's block or attestation
     /// data.
@@ -152,10 +158,10 @@ pub(crate) struct OwnView {
     /// How many retries of the request for the duty's data have been scheduled, which determines the backoff. Reset when the beacon node
     /// announces a new head.
     failures: u32,
-    /// True if the latest beacon node request failed after the validator client had stopped waiting for this duty.
+    /// True if fetching the duty's data from the beacon node is still failing after the deadline for responding to the validator client.
     ///
-    /// Retries continue, because the duty may still be decided, but with a long fixed delay. Otherwise every undecided duty would keep
-    /// sending frequent requests to a struggling beacon node.
+    /// Consensus may still need the data, so retries continue, but with a long fixed delay. That keeps old, undecided duties from flooding
+    /// a struggling beacon node.
     is_late: bool,
 }
 
@@ -174,8 +180,11 @@ impl OwnView {
 }
 
 impl Agreement {
-    /// Creates the consensus state for `duty`. The timeout for skipping a round starts at its base length, doubled `doublings` times. That
-    /// count is carried over from the last decided duty of the same kind, so that a slow network starts with a longer timeout.
+    /// Creates the consensus state for `duty`.
+    ///
+    /// If a round makes no progress within a timeout, the node asks its peers to skip it. That timeout starts at its base length, doubled
+    /// `doublings` times. The count is carried over from the last decided duty of the same kind, so that a slow network starts with a
+    /// longer timeout.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
@@ -216,8 +225,10 @@ impl Agreement {
         self.config.leader(round)
     }
 
-    /// Records that consensus has entered `round`, for the reason given in `cause`. Also counts the round's leader as having had a chance
-    /// to propose, if it has already proposed or a quorum has entered the round in time.
+    /// Records that consensus has entered `round`, for the reason given in `cause`.
+    ///
+    /// Also counts the round's leader as having had its turn, if it has proposed or a quorum has entered the round with at least
+    /// `rules::least_turn_ms` left. After f + 1 leaders' turns, this node may accept proposals that differ from its beacon node's view.
     pub(crate) fn enter_round(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
         self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
@@ -242,11 +253,11 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current leader as having had a chance to propose, if a quorum has entered the round and at least `rules::least_turn_ms`
-    /// remains. After f + 1 such leaders, this node may accept proposals that differ from its beacon node's view.
+    /// Counts the current leader as having had its turn, if a quorum has entered the round at least `rules::least_turn_ms` before the
+    /// round's deadline. After f + 1 leaders' turns, this node may accept proposals that differ from its beacon node's view.
     ///
-    /// The quorum is required because Byzantine peers can withhold a proposal from just this node. Its own timeout therefore does not show
-    /// that the leader failed.
+    /// It is not enough that this node has timed out and entered the round alone. Byzantine peers could cause that by withholding a
+    /// proposal from just this node.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -258,19 +269,21 @@ impl Agreement {
         }
     }
 
-    /// Records that the leader of `round` was given a fair chance to propose. Either it has proposed a value, or the round started with
-    /// enough time for it to do so.
+    /// Records that the leader of `round` has had its turn: it proposed a value, or had enough time to do so.
+    ///
+    /// At most f nodes are faulty, so after f + 1 leaders' turns, an honest leader has tried too. If consensus is still undecided, this
+    /// node may then accept proposals that differ from its beacon node's view.
     pub(crate) fn count_turn(&mut self, round: Round) {
         self.turns.insert(self.config.leader(round));
     }
 
     /// Records the sender's round, and which nodes support which value in the message and its justification.
     ///
-    /// Returns true if the values that this node has not accepted yet should be validated again. Validation becomes more lenient when
-    /// honest nodes appear to disagree, and the message may be new evidence of that:
+    /// Returns true if the caller should validate again the values that this node has not accepted. It may now accept one that differs from
+    /// its beacon node's view, for either of these reasons:
     ///
-    /// - A value that this node has not accepted has just reached f + 1 supporters, or a quorum.
-    /// - A quorum has just entered the current round, early enough for its leader to propose.
+    /// - Such a value has just gained the support of f + 1 nodes, or of a quorum.
+    /// - Another leader now counts as having had its turn, because a quorum has entered its round with time left to propose.
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -296,8 +309,8 @@ impl Agreement {
 
     /// Returns the earliest time at which this node may accept values that differ from its beacon node's view.
     ///
-    /// The node rejects such values for a fixed number of consensus rounds. This time limit keeps that period from shrinking when nodes
-    /// skip rounds. Returns `None` if rounds cannot be skipped, because no time limit is then needed.
+    /// The node normally waits a fixed number of consensus rounds first. But if nodes can agree to end rounds early, those rounds might
+    /// pass too quickly, so it also waits until this time. Returns `None` if rounds cannot end early.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -316,8 +329,10 @@ impl Agreement {
         })
     }
 
-    /// Whether block validation should treat this as the first consensus round, in which it is stricter about low builder bids. True in
-    /// round 1. If nodes may end rounds early, it stays true in later rounds until round 1's timer would have expired.
+    /// Whether block validation should apply the stricter rule for the first consensus round, and reject a low builder bid. Later, this
+    /// node may accept such a bid so as not to miss the proposal.
+    ///
+    /// True in round 1. If nodes can agree to end rounds early, it stays true until round 1's original deadline.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
@@ -335,8 +350,9 @@ impl Agreement {
 
     /// Returns what a block's builder bid is worth in Gwei, or `None` if the block has no builder bid.
     ///
-    /// Until `Engine::appraise_bid` has identified the builder, this is only the payment that the chain enforces. Afterwards it includes
-    /// any payment that the builder merely promises, up to that builder's `trusted_gwei` in the cluster's builder list.
+    /// A bid has a payment that the chain deducts from the builder's stake, and may promise a further one that the chain does not enforce.
+    /// The promise counts only once `Engine::appraise_bid` has identified the builder, and only up to that builder's `trusted_gwei` in the
+    /// cluster's builder list.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
@@ -358,7 +374,8 @@ impl Agreement {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
 
-    /// Sets the decision, and drops everything but the decided value.
+    /// Records that consensus decided on the value with this hash. Drops the other candidate values, any requests for them, and the data
+    /// from the local beacon node.
     pub(crate) fn decide(&mut self, hash: Hash) {
         self.decided = Some(hash);
         self.values.keep_only(hash);
@@ -373,7 +390,7 @@ impl Agreement {
     }
 
     /// Returns the consensus value with this hash if it must be validated again. That is the case if validation is waiting for information,
-    /// or has rejected it for a reason that may pass, such as an unknown head. Always `None` once the duty is decided.
+    /// or has rejected it for a temporary reason, such as an unknown head. Always `None` once the duty is decided.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
         if self.decided.is_some() {
             return None;
@@ -392,10 +409,10 @@ impl Agreement {
         true
     }
 
-    /// Records that a request to the local beacon node has ended.
+    /// Records that the beacon node request for the duty's data has ended.
     ///
-    /// When peers vote for the hash of data that this node lacks, it has to ask them for that data. For attestations and payload
-    /// attestations, it waits first, in case its own beacon node returns the same data. This call ends that wait.
+    /// For attestations and payload attestations, this also lets the node ask its peers at once for data that they voted for and that it
+    /// lacks. It had postponed that, in case its own beacon node returned the same data.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;
@@ -405,7 +422,8 @@ impl Agreement {
         }
     }
 
-    /// Schedules a retry of the beacon node request, unless one is already scheduled or a request is in flight.
+    /// Schedules a retry of the beacon node request for the duty's data, such as a block. Does nothing if the duty is decided, a retry is
+    /// already scheduled, or a request is in flight.
     pub(crate) fn schedule_retry(&mut self, now: Time) {
         let own = &mut self.own;
         if self.decided.is_none() && own.retry_at.is_none() && !own.fetching {
@@ -421,7 +439,8 @@ impl Agreement {
         }
     }
 
-    /// Brings a scheduled retry forward to `now` and resets the backoff, because the beacon node has new information.
+    /// If a retry of the beacon node request for the duty's data is scheduled, brings it forward to `now`. Also resets the backoff. Call
+    /// this when the beacon node has new information.
     pub(crate) fn retry_now(&mut self, now: Time) {
         if self.own.retry_at.is_some() {
             self.own.retry_at = Some(now);

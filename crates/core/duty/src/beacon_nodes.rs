@@ -39,6 +39,6 @@ pub struct Overview {
     pub reports: Vec<Option<BeaconReport>>,
     /// The sides of a chain split, largest first. Empty if there is no split.
     pub split: Vec<Side>,
-    /// The cluster's exposure to a bug in a single consensus or execution client.
+    /// Which consensus or execution clients could, through a single bug, stop the cluster or make it attest to an invalid fork.
     pub exposure: Exposure,
 }

@@ -20,7 +20,8 @@ const REPORT_LIFETIME_MS: i64 = 10_000;
 /// slashed validator with `phalanx slashing resume`. Validators are never removed from `slashed` or `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeRecord {
-    /// The slashed validators that have made this node stop all duties.
+    /// The slashed validators that have made this node stop the duties of all validators. Whatever got them slashed probably has the other
+    /// validators' keys too.
     pub slashed: BTreeSet<ValidatorIndex>,
     /// The slashed validators that the operator has acknowledged so that the node can resume its duties. Their slashings no longer stop
     /// this node.
@@ -35,14 +36,18 @@ impl BrakeRecord {
     }
 }
 
-/// Stops this node's duties once enough operators report that the same validator was slashed.
+/// Stops this node's duties once enough operators report that the same validator was slashed. This protects the other validators, because
+/// whatever got one slashed probably has their keys too.
 #[derive(Debug)]
 pub struct Brake {
     record: BrakeRecord,
     is_engaged: bool,
     /// How many operators must report the same validator as slashed before this node stops its duties.
     needed: usize,
-    /// The validators that the local beacon nodes show as recently slashed.
+    /// The cluster's validators that this node's own beacon nodes show as slashed. To ignore long-past slashings, an exited validator is
+    /// included only if this process saw it before it was slashed.
+    ///
+    /// The node stops its duties once enough operators report the same validator. This set is its own operator's report.
     seen: BTreeSet<ValidatorIndex>,
     /// Each peer's latest report of slashed validators, and when the report arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
@@ -81,8 +86,8 @@ impl Brake {
 
     /// Returns the slashed validators to report to peers, except those that this node's operator has acknowledged.
     ///
-    /// This includes stored slashings that the beacon nodes no longer show, because a slashing is detected only until the validator exits.
-    /// Stored slashings are safe to repeat: each was seen by this node's beacon nodes or by at least one honest operator.
+    /// This includes slashings stored on disk, which can no longer be detected once the validator has exited. Passing them on cannot spread
+    /// a lie, because each was seen by this node's beacon nodes or by at least one honest operator.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -102,16 +107,20 @@ impl Brake {
         self.size() > before
     }
 
-    /// Replaces the set of validators that the local beacon nodes show as slashed. Returns true if this added a validator to the persistent
-    /// `BrakeRecord`.
+    /// Replaces the set of validators that the local beacon nodes show as slashed, which counts as this operator's report. If enough
+    /// operators now report the same new slashing, this node stops its duties.
+    ///
+    /// Returns true if the persistent list of slashed validators (`BrakeRecord`) has grown, and so must be saved.
     pub fn see(&mut self, slashed: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         self.seen = slashed;
         let confirmed = self.confirmed(&self.seen, now);
         self.engage(confirmed)
     }
 
-    /// Replaces the set of validators that `peer` reports as slashed. If enough operators now report the same new slashing, this node stops
-    /// its duties and adds the validator to its `BrakeRecord`. Returns true if that record changed, and so must be saved.
+    /// Replaces the set of validators that `peer` reports as slashed. This node stops its duties if the same new slashing is now reported
+    /// by more operators than may be faulty, and by at least two.
+    ///
+    /// Returns true if the persistent list of slashed validators (`BrakeRecord`) has grown, and so must be saved.
     pub fn record_report(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         let report: BTreeSet<_> = report.into_iter().take(MOST_REPORTED_SLASHINGS).collect();
         self.reports.insert(peer, (now, report.clone()));
@@ -137,11 +146,11 @@ impl Brake {
     }
 
     /// Stops all duties (engages the brake) if `confirmed` is not empty. `confirmed` lists the validators that enough operators have
-    /// reported as slashed. Returns true if the persistent `BrakeRecord` has changed.
+    /// reported as slashed. Returns true if `self.record` has changed and must be saved.
     ///
-    /// While the brake is engaged, this stores the confirmed slashings, and also any unconfirmed ones that the local beacon nodes show.
-    /// Peers' reports are limited in length, so they may confirm only part of a mass slashing. Storing the rest lets the operator
-    /// acknowledge all of it at once.
+    /// While duties are stopped, the record also takes in every slashing that only the local beacon nodes show. The operator, who must
+    /// acknowledge the slashings to resume, can then do so all at once. Peers' reports are limited in length, and may cover only part of a
+    /// mass slashing.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

@@ -13,7 +13,8 @@ use qbft::PeerIndex;
 pub enum BuilderStance {
     /// The node's operator has explicitly set whether to accept builder blocks. True if the node accepts them.
     ///
-    /// A peer that runs release 0.6.0 reports this variant even if it only copied the setting from other nodes.
+    /// A peer that runs Phalanx 0.6.0 reports this variant even if it only copied the setting from other nodes. Its setting then counts as
+    /// an explicit choice.
     Chosen(bool),
     /// The operator has not set whether to accept builder blocks, so the node accepts them if more than half of all operators have enabled
     /// them explicitly. Holds true if the node currently accepts builder blocks.
@@ -54,11 +55,11 @@ impl BuilderSetting {
     /// Records whether a peer accepts builder blocks. Unless this node's operator has chosen a setting, this node follows its peers:
     ///
     /// - It turns builder blocks on once more than half of all operators have enabled them explicitly.
-    /// - It turns them off once the peers that have disabled them, or left them unset, make up at least half of the cluster.
+    /// - It turns them off once at least half of the cluster are peers known not to have enabled them explicitly.
     /// - Otherwise it keeps its current value.
     ///
-    /// A single peer must never be able to turn them on. Builder blocks are exempt from the fee recipient check before Gloas, so a
-    /// consensus leader could pass off its own block as a builder's and keep the fees.
+    /// A single peer must never be able to turn them on. Before Gloas, nodes do not check that a builder block pays the validator's fee
+    /// recipient. So a consensus leader could pass off its own block as a builder's and keep the fees.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;

@@ -18,21 +18,21 @@ use crate::{BeaconNodeId, Content, Head};
 pub(crate) use self::best_block::{Candidate, best_block};
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
-/// The timeout for an attestation data request when this node has several beacon nodes. It is long because a response can take many seconds
-/// while the chain is not finalizing.
+/// The timeout for requesting attestation data, to learn a beacon node's source and target checkpoints, when this node has several beacon
+/// nodes. It is long because a response can take many seconds while the chain is not finalizing.
 ///
-/// This node uses the source and target checkpoints that win a vote among its beacon nodes. A pending request counts as an undecided vote
-/// until it times out, so a fast beacon node cannot outvote a slow one.
+/// This node uses the checkpoints that most of its beacon nodes report. Until this timeout, it waits for any response that could change the
+/// majority, so a fast beacon node cannot outvote a slow one.
 pub const CHECKPOINTS_TIMEOUT_MS: i64 = 30_000;
 
 /// How many milliseconds to wait for a better response from other beacon nodes, after the first one returns a block, aggregate or sync
 /// contribution.
 pub const GRACE_MS: i64 = 100;
 
-/// How long to wait for a beacon node that is still collecting builder bids, when another beacon node has already returned a block (Gloas).
-/// A beacon node may give builders a full second and only then build the block.
+/// How long after the start of the slot to wait for a beacon node that is still collecting builder bids, when another has already returned
+/// a block (Gloas). A beacon node may give builders a full second and only then build the block.
 ///
-/// This leaves 300 ms to propose the block to the cluster before the first consensus round ends.
+/// The first consensus round ends 1.5 s into the slot, so this leaves 300 ms to propose the block to the cluster.
 pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
 /// The polling interval for payload attestation data.
@@ -70,7 +70,7 @@ impl Heads {
         if is_verified || self.unverified.contains(&block) { Some(is_verified) } else { None }
     }
 
-    /// Returns the block's head event, if it is currently the head of some beacon node.
+    /// If `block` is currently some beacon node's head, returns the details from the `head` event in which that beacon node announced it.
     pub(crate) fn announced(&self, block: Root) -> Option<&Head> {
         self.latest.values().find(|head| head.root == block)
     }
@@ -111,8 +111,11 @@ pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Ro
     content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
 }
 
-/// Returns the block to use as the consensus value. If this function blinded it, also returns the full block, for
-/// [`FetchInfo::whole_block`](crate::FetchInfo::whole_block). `blind` comes from [`Fetch::Block`](crate::Fetch::Block).
+/// Prepares a block from the beacon node for proposal in the cluster's consensus.
+///
+/// If `blind` is set and the block can be blinded, returns the blinded block and the full one, which goes into
+/// [`FetchInfo::whole_block`](crate::FetchInfo::whole_block). Otherwise returns the block unchanged and `None`. Take `blind` from the
+/// [`Fetch::Block`](crate::Fetch::Block) request.
 pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<Arc<Proposal>>) {
     if blind && let Some(blinded) = built.blind() {
         return (Arc::new(blinded), Some(Arc::new(built)));
@@ -122,10 +125,10 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
 
 /// Whether this payload attestation data can no longer change, so that this node may propose it in the cluster's consensus:
 ///
-/// - If the payload and its blobs are both reported as present, the data is final at once.
-/// - If the blobs are missing, it is final when the payload attestation is due, because they may arrive until then.
-/// - If only the payload is missing, it is final halfway between the payload's deadline and the time when the attestation is due. The
-///   margin lets the beacon node finish importing a payload that arrived just in time.
+/// - Payload and blobs present: final at once.
+/// - Blobs missing: final when the payload attestation is due, because they may arrive until then.
+/// - Only the payload missing: final midway between the payload's deadline and the attestation's. The margin lets the beacon node finish
+///   importing a payload that arrived just in time.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
@@ -135,8 +138,8 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
     data.payload_present || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
-/// Returns when to poll the beacon node for payload attestation data again. That is after `PAYLOAD_POLL_MS`, or sooner if the payload
-/// attestation falls due in between. From that moment the data can no longer change, so there is no reason to wait longer.
+/// Returns when to poll the beacon node for payload attestation data again. That is after `PAYLOAD_POLL_MS`, or when the payload
+/// attestation is due if that comes first. Once it is due, the data can no longer change, so there is no reason to wait longer.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
     let after_delay = now.plus_ms(PAYLOAD_POLL_MS);

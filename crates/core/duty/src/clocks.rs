@@ -35,15 +35,16 @@ const LAG_NS: i64 = 500_000_000;
 /// The node needs these measurements to confirm that the system clock is right. Only then does it move its internal clock forward to match.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
-/// For how many seconds the node's own monotonic clock must stay a slot or more away from wall time before the node restarts to reset it.
-/// This gives an operator time to correct a wrongly set system clock. It is counted in clock checks, which run once per second.
+/// For how many seconds the node's internal clock must stay a slot or more away from the system clock before the node restarts to reset it.
+/// This gives an operator time to correct a wrongly set system clock.
+///
+/// The two clocks are compared once per second, so this is also the number of comparisons.
 const COMPARISONS: u32 = 10;
 
-/// For how many seconds the node's monotonic clock must stay a slot or more away from the system clock before the node restarts to reset
-/// it, when too few peers confirm the system clock. With enough confirmations, the shorter `COMPARISONS` applies.
+/// For how many seconds the node's internal clock must stay a slot or more away from the system clock before the node restarts to adopt the
+/// system time. Applies if too few peers confirm the system time. Otherwise the shorter `COMPARISONS` applies.
 ///
-/// The node does not restart at all while most measured peers show that the system clock is wrong. Peers are measured as soon as the gap
-/// appears, and then once a minute.
+/// The node does not restart at all while most of the peers' clocks that it has sampled contradict the system time.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -86,7 +87,7 @@ enum Gap {
     /// The node's clock matches wall time, or is close enough for gradual adjustment to correct it.
     #[default]
     Small,
-    /// The node's clock is behind, by less than a slot.
+    /// The node's monotonic clock is behind the system clock by at least half a second (`LAG_NS`), but less than a slot.
     Lag,
     /// The node's own clock is a slot or more ahead of or behind the system clock. It is set from the system clock at startup, but does not
     /// follow its jumps.
@@ -105,7 +106,8 @@ impl Gap {
     }
 }
 
-/// Tracks how the node's clock compares with wall time, the peers' clocks and the chain head.
+/// Tracks how the node's internal monotonic clock compares with the machine's system clock (wall time), the peers' clocks and the chain
+/// head. The internal clock is set from the system clock at startup, but does not follow its jumps.
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     peers: BTreeMap<PeerIndex, PeerClock>,
@@ -113,10 +115,9 @@ pub(crate) struct Clocks {
     /// the machine sleeps or its time is changed.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// For how many seconds the node's internal clock has been out of step with the system clock. Zero while the two are close.
+    /// For how many seconds the node's monotonic clock has been out of step with the system clock. Zero while the two are close.
     ///
-    /// The count restarts whenever the difference changes between a lag of less than a slot (`Gap::Lag`) and a gap of a slot or more
-    /// (`Gap::Wide`).
+    /// The count restarts whenever `gap` changes, for example when a small lag grows to a slot or more.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
@@ -127,12 +128,15 @@ pub(crate) struct Clocks {
 
 #[derive(Debug, Default)]
 struct PeerClock {
-    /// The absolute offset between the peer's clock and this node's, in nanoseconds. It comes from the latest clock measurement, with the
-    /// measurement's uncertainty added, or from the timestamp of a later message.
+    /// The absolute offset between the peer's clock and this node's, in nanoseconds. It comes from whichever is newer:
+    ///
+    /// - A measurement of the peer's clock, with the measurement's uncertainty added.
+    /// - A rough estimate from the timestamp in one of the peer's messages, which ignores network delay.
     distance_ns: Option<u64>,
     sample: Option<ClockSample>,
-    /// Shows which local clock is right when this machine's system clock (wall time) and the node's monotonic clock disagree. True if the
-    /// peer's clock is closer to wall time. `None` if the two agree, or if the peer has not been measured since they diverged.
+    /// Whether this peer's clock is closer to this machine's system clock (wall time) than to the node's monotonic clock. This shows which
+    /// of the two local clocks is right when they disagree. `None` if the local clocks agree, or if the peer has not been measured since
+    /// they diverged.
     is_for_wall_time: Option<bool>,
 }
 
@@ -172,9 +176,8 @@ impl Clocks {
 
     /// Forgets a disconnected peer's clock offset, because its clock may be adjusted before it returns.
     ///
-    /// One fact is kept: whether the peer agreed more with this machine's system clock or with the node's internal clock. If these clocks
-    /// stay far apart, the node restarts to adopt the system time, unless the peers show that the system time is wrong. Without the kept
-    /// fact, a short network outage could make the node adopt a wrong time.
+    /// If this node's monotonic clock and the system clock currently disagree, it still remembers which of them the peer was closer to. The
+    /// peers decide whether the node adopts the system time, so a short network outage must not erase their objections.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -238,8 +241,8 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
-    /// Returns a lower bound on how far this node's clock is ahead of a quorum. For example, a lead of one second means that a quorum of
-    /// nodes reaches each slot a second after this node does. Unmeasured peers are assumed to be on time.
+    /// Returns a lower bound on the time from when a slot starts by this node's clock until it has started for a quorum of the cluster's
+    /// `nodes`. Zero if this node's clock is not ahead. Unmeasured peers are assumed to be on time.
     pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
         let samples = self.peers.values().filter_map(|clock| clock.sample);
         let mut leads_ns: Vec<i64> =

@@ -39,8 +39,8 @@ pub struct Config {
     /// Whether the operator vouches that the slashing protection database has everything that this node has signed, and is not an older
     /// copy. If so, the node signs after startup without waiting for its peers to confirm that.
     pub trusts_ledger: bool,
-    /// How many consecutive epochs must pass without an attestation from any validator before this node signs. Zero unless a doppelganger
-    /// check is pending.
+    /// For how many consecutive epochs none of the cluster's validators may be seen attesting before this node signs. Zero unless a
+    /// doppelganger check is pending.
     pub doppelganger_epochs: u64,
 }
 
@@ -83,8 +83,8 @@ impl ValidatorConfig {
         self.previous_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
-    /// Also accepts `published` as a fee recipient until the end of `epoch`. Use this for an address that the validator has already
-    /// announced to builders in its proposer preferences, since their bids will pay that address.
+    /// Lets this validator's blocks pay `published`, as well as the current fee recipient, until the end of `epoch`. Use this for an
+    /// address that the validator has already announced to builders in its proposer preferences, since their bids will pay that address.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
             self.previous_recipients.push((published, epoch));

@@ -30,8 +30,8 @@ use crate::{DutyKind, Reason};
 /// Whether a beacon node may take messages of this kind as a sign that the validator is live. The Beacon API allows that for any message,
 /// and Lighthouse and Lodestar do so for aggregates.
 ///
-/// These messages are not slashable, but they are still held back during the doppelganger check. Otherwise the cluster's own messages could
-/// keep the check from ever ending.
+/// These messages are not slashable, but they are still held back during the doppelganger check. The check waits until the validators
+/// appear inactive, and the cluster's own messages could make them appear live forever.
 pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
     use DutyKind::{Aggregator, PayloadAttestation, SyncContribution, SyncMessage};
     matches!(kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation)
@@ -45,7 +45,7 @@ pub struct DoppelgangerCheck {
     quiet_epochs: u64,
     /// The epoch to check next.
     next: Epoch,
-    /// Whether the liveness request for epoch `next` is in flight.
+    /// Whether the beacon node request for the validators' liveness is in flight, for the epoch to be checked next (the `next` field).
     is_requested: bool,
     /// The validators for which another client has attested.
     found: BTreeSet<GroupKey>,
@@ -60,11 +60,13 @@ pub struct DoppelgangerCheck {
     sampled: BTreeMap<PeerIndex, Slot>,
     /// For each peer, the latest epoch in which one of its partial signatures verified against the public key share in this node's cluster
     /// lock. That shows that no resharing has moved the peer to newer key shares than this node's.
+    ///
+    /// A node restored from a backup ends its doppelganger check once a signing threshold of peers have shown this in the same epoch.
     verified: BTreeMap<PeerIndex, Epoch>,
     /// The peers that may be about to switch to new key shares.
     ///
-    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock, which shows that
-    /// its own are still current. These peers do not count. They may stop using the old shares, whereas this node would not know to stop.
+    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock. These peers'
+    /// signatures are ignored. The backup has no record of the switch, so this node would keep signing with the old shares after it.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -160,35 +162,37 @@ impl DoppelgangerCheck {
     /// Records that the peer signed an attestation with its key share from this node's cluster lock.
     ///
     /// Returns true if the doppelganger check is over, because `threshold` peers have done so in `epoch`. Those peers can already sign for
-    /// the validators on their own, so it is safe for this node to join them.
+    /// the validators without this node, so its signatures add no risk.
     ///
-    /// Peers passed to `doubt_peers` do not count. They may be about to switch to new key shares that this node does not know about.
+    /// Peers that may be about to switch to new key shares (see `doubt_peers`) are not counted, because the shares that they sign with may
+    /// soon be obsolete.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers that may be about to switch to new key shares. These are the peers whose shares have an expiry epoch, and those that
-    /// have not yet reported which cluster lock they use.
+    /// Sets the peers whose signatures cannot end the doppelganger check after a restore from backup.
     ///
-    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock, which shows that
-    /// its own are still current. These peers do not count. The backup has no expiry epoch, so this node would keep using the old shares
-    /// after they had stopped.
+    /// Normally, peers that sign with shares from this node's cluster lock show that its shares are still current. Pass the peers that may
+    /// be about to switch to new shares: those that have scheduled a switch, and those that have not reported their cluster lock. The
+    /// backup has no record of the switch, so this node would keep using its old shares after it.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for a duty that the doppelganger check holds back.
+    /// Returns the reason to report for a duty that the doppelganger check holds back. The check is enforced together with slashing
+    /// protection, and is reported with its reasons:
     ///
-    /// The check blocks attestations at the slashing protection step, so it reuses that step's reasons. A node restored from a backup
-    /// reports `LedgerUnwitnessed` (the slashing DB is not yet confirmed to be up to date). Any other node reports `LedgerRefused` (the
-    /// slashing DB refused to sign).
+    /// - `LedgerUnwitnessed` (the slashing DB is not confirmed to be up to date), if the check is running because the node was restored
+    ///   from a backup.
+    /// - `LedgerRefused` (the slashing DB refused to sign) otherwise.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }
 
-    /// Why the validator may not sign.
+    /// Returns why validator `key` may not sign. No validator may while the doppelganger check runs. The reason is `SignedElsewhere` if
+    /// another client was seen attesting for this one, and otherwise `DoppelgangerCheck`.
     pub(crate) fn rejection(&self, key: &GroupKey) -> Rejection {
         if self.found.contains(key) { Rejection::SignedElsewhere } else { Rejection::DoppelgangerCheck }
     }

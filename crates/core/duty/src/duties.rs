@@ -11,17 +11,19 @@ use crate::timers::Timer;
 use crate::window::Window;
 use crate::{Assignment, ClientQuery, Duty, DutyKind, RequestId, Value};
 
-/// The maximum number of validator client requests held at once. A polling client holds one or two per slot.
+/// The maximum number of validator client requests that may be waiting for a response, for example until their duty is decided. A polling
+/// client has one or two waiting per slot.
 const MAX_REQUESTS: usize = 4_096;
 
-/// The state of every live duty, with a cache of the next timer deadline.
+/// The state of every duty that has not expired yet, with a cache of the next timer deadline.
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// The duties that may be waiting for a timer or for slashing protection, or may hold a validator client's request. For speed, only
-    /// this small set is scanned for timers and requests.
+    /// The duties that may be waiting for a timer or for the slashing DB's permission to sign, or may hold a validator client's request.
+    /// For speed, only this small set is scanned for timers and requests.
     ///
-    /// A duty is added whenever it is borrowed mutably, since it might then start waiting. `is_quiet` removes those that are not waiting.
+    /// A duty is added whenever it is borrowed mutably, since it might then start waiting. Those that are not waiting are removed when
+    /// `is_quiet` next recomputes the earliest timer.
     waiting: BTreeSet<Duty>,
     /// The cached time of the earliest timer of any duty, before which nothing is due. Reset to `None` whenever a duty may have been
     /// modified, and recomputed by `is_quiet`.
@@ -65,15 +67,15 @@ impl Duties {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// Returns the waiting duties for which `is_meant` returns true. A duty is waiting if it has a pending timer, slashing protection check
-    /// or validator client request.
+    /// Returns the active duties for which `is_meant` returns true.
     ///
-    /// Recently modified duties may also be returned, even if they are not waiting. For speed, no other duties are searched.
+    /// For speed, `is_meant` is tested only on duties that were recently modified, or that have a pending timer, slashing protection check
+    /// or validator client request.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
 
-    /// Returns the duties for which one of these timers has fired.
+    /// Returns the duties for which a timer of one of the kinds in `timers` has fired by `now`. `window` provides the chain's slot timing.
     pub(crate) fn due(&self, timers: &[Timer], now: Time, window: &Window) -> Vec<Duty> {
         let is_due = |(duty, state): &(Duty, &DutyState)| {
             timers.iter().any(|timer| state.time_of(*timer, *duty, window).is_some_and(|at| at <= now))
@@ -104,7 +106,7 @@ impl Duties {
         self.waiting(|state| !state.requests.is_empty())
     }
 
-    /// Returns the number of held validator client requests.
+    /// Returns the number of validator client requests that are waiting for a response, for example until their duty is decided.
     pub(crate) fn requests(&self) -> usize {
         self.waiting_states().map(|(_, state)| state.requests.len()).sum()
     }
@@ -123,7 +125,8 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Whether no timer of any duty is due at `now`.
+    /// Returns true if the earliest timer of any duty is still in the future at `now`, or there is none. `window` provides the chain's slot
+    /// timing.
     pub(crate) fn is_quiet(&mut self, now: Time, window: &Window) -> bool {
         let Duties { all, waiting, quiet_until } = self;
         let until = quiet_until.get_or_insert_with(|| {

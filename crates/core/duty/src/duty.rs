@@ -27,7 +27,7 @@ pub enum DutyKind {
     SyncMessage = 10,
     /// Sign the selection proof that determines sync committee aggregators.
     PrepareSyncContribution = 11,
-    /// Aggregate sync committee messages.
+    /// Combine sync committee messages into a sync contribution.
     SyncContribution = 12,
     /// Agree on the versions and protocols that the peers have in common.
     InfoSync = 13,

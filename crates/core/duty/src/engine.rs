@@ -60,13 +60,15 @@ use crate::{
     Partial, Reason, RequestId,
 };
 
-/// The maximum number of concurrent worker jobs. Submissions beyond this are rejected.
+/// The maximum number of concurrent background jobs that verify or combine signatures. At this limit, new signatures that the validator
+/// client submits are rejected.
 const MAX_JOBS: usize = 4_096;
 
 /// How many slots the duty engine waits for a background job, which verifies or combines signatures, before it treats the job as lost.
 const JOB_TIMEOUT_SLOTS: u64 = 2;
 
-/// Counts of the items that an engine keeps in memory. All are bounded by live duties × peers × validators.
+/// Counts of what the duty engine keeps in memory, such as consensus values and partial signatures. All are bounded by unexpired duties ×
+/// peers × validators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holdings {
     /// The number of epochs whose duties are known.
@@ -75,7 +77,7 @@ pub struct Holdings {
     pub agreements: usize,
     /// The number of consensus values (candidate data to sign, such as blocks) stored for all duties.
     pub values: usize,
-    /// Total encoded size of the consensus values, in bytes.
+    /// The total encoded size, in bytes, of the consensus values (candidate data to sign, such as blocks) stored for all duties.
     pub bytes: usize,
     /// The number of duties for which the engine is holding partial signatures.
     pub collections: usize,
@@ -144,7 +146,7 @@ pub struct Engine {
     began: Time,
     /// When this node first connected to a peer.
     first_connected: Option<Time>,
-    /// When this node was asked to shut down, if it was.
+    /// When this node was asked to shut down and so began leaving its peers. `None` if it has not been asked.
     leaves_since: Option<Time>,
     schedule: Schedule,
     heads: Heads,
@@ -158,8 +160,8 @@ pub struct Engine {
     /// then signs no attestations or blocks. Set by [`Input::SharesContradicted`].
     are_shares_contradicted: bool,
     duties: Duties,
-    /// True if a duty's request to slashing protection was postponed because signing was paused, for example after a slashing or during a
-    /// startup check. Such requests are retried when signing resumes.
+    /// True if the duty engine put off asking the slashing DB for permission to sign some duty, because signing was paused, for example
+    /// after a slashing or during a startup check. It asks again when signing resumes.
     has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
@@ -168,13 +170,14 @@ pub struct Engine {
     /// The timeout doubles when rounds keep timing out. Carrying it over means that on a slow network, each instance need not lose rounds
     /// until its timeout is long enough.
     doublings: BTreeMap<DutyKind, u32>,
-    /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
+    /// Whether each peer accepts a consensus proposal with several sync contributions for one validator, one per subcommittee. A peer has
+    /// no entry until it has reported which formats it supports.
     plural_readers: BTreeMap<PeerIndex, bool>,
     /// The versions, protocols and block types that the nodes last agreed they have in common. They negotiate these by exchanging ranked
     /// lists of what each supports, which Charon calls the priority protocol.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
-    /// The running jobs, each with the slot in which it started.
+    /// The running background jobs that verify or combine signatures, each with the slot in which it started.
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
     swept: Slot,
@@ -189,11 +192,12 @@ enum Job {
     /// Combining the duty's partial signatures into complete ones. `assignments` names the validator (and sync subcommittee, if any) of
     /// each signature to produce. `since` is when the job started.
     Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
-    /// Verifying a submission of the validator client.
+    /// Verifying the partial signatures that the validator client has submitted to this node.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
     /// Verifying the partial RANDAO reveal in the validator client's request for a block.
     Randao { request: RequestId, slot: Slot, key: GroupKey, partial: Box<Partial> },
-    /// Verifying complete selection proofs found in a peer's aggregates or contributions.
+    /// Verifying the fully signed (not partial) selection proofs found in a peer's aggregates or sync contributions. From these, a node
+    /// that missed the partial proofs learns which validators are aggregators.
     Proofs(Vec<proofs::ShownProof>),
     /// Verifying one of a peer's partial attestation signatures from `epoch` against its public key share in this node's cluster lock. A
     /// node restored from a backup does this to learn whether its key shares are still current.
@@ -356,14 +360,16 @@ impl Engine {
         self.duties.forget_cached_times();
     }
 
-    /// Extends `duties`, a beacon node's response, with the duties that it lacks but an earlier response listed under the same dependent
-    /// root. The engine does the same on [`Input::Resolved`]. Call this so that code outside the engine sees the same duties.
+    /// Fills in the duties that a beacon node has left out of its response, `duties`. A duty is added if an earlier response listed it
+    /// under the same dependent root.
+    ///
+    /// The duty engine fills in each [`Input::Resolved`] this way. Call this so that other code works with the same duties as the engine.
     pub fn add_omitted_duties(&self, duties: &mut crate::EpochDuties) {
         self.schedule.add_omitted(duties);
     }
 
     /// Returns the duties that are neither done nor missed yet. If the caller finds one on chain, because peers published it, it should
-    /// step with [`Input::Published`].
+    /// pass [`Input::Published`] to `Engine::step`.
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {
             let mut keys: BTreeSet<GroupKey> =

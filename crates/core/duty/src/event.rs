@@ -66,7 +66,7 @@ pub enum EngineEvent {
     Exposure(Exposure),
     /// The cluster reached consensus on the duty's value.
     Decided {
-        /// The duty.
+        /// The slot and kind of the duty on whose data the cluster agreed.
         duty: Duty,
         /// The value's hash, which is the same at all nodes.
         value: Hash,
@@ -74,15 +74,15 @@ pub enum EngineEvent {
         round: Round,
         /// The deciding round's leader.
         leader: PeerIndex,
-        /// Nanoseconds since this node started the instance, or `None` if it never did.
+        /// Nanoseconds from this node's start of consensus on the duty to the decision. `None` if this node never started it.
         duration_ns: Option<i64>,
     },
     /// Reports which node, as consensus leader, first proposed the block that the cluster agreed on. This may not be the leader of the
     /// final round, because QBFT can force a leader to re-propose an earlier round's block.
     BlockChosen {
-        /// The proposer duty.
+        /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
-        /// The leader that chose the block.
+        /// The node that, as consensus leader, first proposed the agreed block to the cluster.
         leader: PeerIndex,
     },
     /// The cluster agreed on a block. Names the node that proposed it as consensus leader. Not emitted if this node missed that leader's
@@ -90,7 +90,8 @@ pub enum EngineEvent {
     BlockLed {
         /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
-        /// The consensus leader that proposed the block, and the node that should have led according to the leader rotation.
+        /// The node that proposed the block as consensus leader, and the node whose turn it was to lead. They differ if another node took
+        /// over that turn.
         lead: Lead,
     },
     /// Consensus messages refer to a value, such as a block, by its hash, and no peer sent the value when this node requested it. The duty
@@ -98,17 +99,17 @@ pub enum EngineEvent {
     ValueMissing {
         /// The duty whose proposed data, such as a block, this node could not get from its peers.
         duty: Duty,
-        /// The hash of the consensus value that no peer sent.
+        /// The hash of the missing data, such as a block, that this node requested from its peers without success.
         value: Hash,
         /// The peers that sent this node consensus votes for the hash `value`, but did not respond when asked for the data with that hash.
         senders: Vec<PeerIndex>,
     },
-    /// This node sent a peer the full version of a block that it had built, for the peer to publish. Peers had reported that the block was
-    /// not on chain in time, so this node's own publication may have failed.
+    /// This node built the agreed block, and has sent its unblinded version to a peer to publish. Peers had asked for it because they had
+    /// not seen the block on chain when expected, so this node's own publication may have failed.
     BlockCopied {
-        /// The proposer duty.
+        /// The proposer duty whose unblinded block was sent to the peer.
         duty: Duty,
-        /// The peer that was sent the full signed block to publish.
+        /// The peer that was sent the unblinded block. It had asked for the block in order to publish it, after not seeing it on chain.
         to: PeerIndex,
     },
     /// This node rejected a value proposed in consensus, such as a block or attestation data, because it failed validation. The value may
@@ -118,7 +119,7 @@ pub enum EngineEvent {
         duty: Duty,
         /// The round of the proposal.
         round: Round,
-        /// The leader that proposed the value.
+        /// The consensus leader that proposed the rejected data, or this node if the data came from its own beacon node.
         leader: PeerIndex,
         /// Why this node rejected the duty data, such as a block, that the consensus leader proposed or that this node fetched itself.
         reason: Reason,
@@ -141,9 +142,10 @@ pub enum EngineEvent {
         /// The unverified block's root.
         block: Root,
     },
-    /// This node may not sign the decided value, for one validator or for all.
+    /// This node may not sign the block or attestation data that the cluster agreed on, for one validator or for all. The slashing DB
+    /// refused or failed, or a doppelganger check is running.
     SigningRefused {
-        /// The duty.
+        /// The attester or proposer duty for which signing was refused.
         duty: Duty,
         /// The affected validator, or `None` if all are affected.
         key: Option<GroupKey>,
@@ -156,10 +158,10 @@ pub enum EngineEvent {
         peer: PeerIndex,
         /// The duty during which the peer misbehaved.
         duty: Duty,
-        /// What the peer did.
+        /// Which protocol rule the peer broke.
         why: DutyFault,
     },
-    /// Partial signatures from one key share were stored.
+    /// This node has added new partial signatures from one node, itself or a peer, to those that it holds in memory for combining.
     PartialsStored {
         /// The duty that the stored partial signatures are for.
         duty: Duty,
@@ -197,7 +199,7 @@ pub enum EngineEvent {
     Closed(Tally),
     /// The given key share signed a voluntary exit for the validator, as part of the given duty.
     ExitSigned(GroupKey, ShareIndex, Duty),
-    /// The duty's deadline has passed, and the cluster has not agreed.
+    /// The duty's deadline has passed, and the cluster has not reached consensus on its data, such as the block to sign.
     Undecided(Duty),
     /// The cluster reached consensus on which versions, protocols and block types its nodes support in common. Charon calls these ranked
     /// lists *priorities*.
@@ -237,11 +239,14 @@ pub enum EngineEvent {
         /// The peers that reported signatures from this node that were missing from the slashing DB.
         peers: Vec<PeerIndex>,
     },
-    /// This peer falsely claims to have seen this node sign something impossible, such as a block for a slot beyond the next one.
+    /// This peer's report of the highest epochs and slot that it has seen this node sign (the watermarks) is false. It includes something
+    /// that cannot have been signed yet, such as a block for a slot beyond the next one.
     FalseWatermarks(PeerIndex),
-    /// There is a change in whether a second process is running with this node's identity, according to the peers' reports.
+    /// There is a change in the peers' reports of a second process running with this node's identity. For example, such a process was first
+    /// reported, was confirmed, or has gone.
     RunsTwice {
-        /// Whether peers now report a second process with this node's identity, and if that is confirmed, which process is the older one.
+        /// The new status: no second process, an unconfirmed one, or a confirmed one. If it is confirmed, this also says whether this
+        /// process started before or after it.
         status: DuplicateStatus,
         /// The peers that report a second process running with this node's identity.
         peers: Vec<PeerIndex>,
@@ -269,10 +274,10 @@ pub enum EngineEvent {
 pub enum SkipCause {
     /// The leader is disconnected, silent, or has nothing to propose.
     LeaderAbsent,
-    /// The nodes voted for different values in round 1, and none of the values can reach a quorum. This applies to attestations and payload
-    /// attestations in the fast protocol, where round 1 has no leader and each node votes for its own data.
+    /// The nodes voted for different data in the first consensus round, and none of it can reach a quorum. This applies to attestations and
+    /// payload attestations. Among Phalanx nodes, their first round has no leader, and each node votes for its own data.
     ViewsDiffer,
-    /// This node has refused the leader's value.
+    /// The data that the round's leader proposed, such as a block, failed this node's validation.
     ValueRefused,
     /// The round has taken longer than this node expects from its round-trip times to the peers, although the QBFT timer has not expired
     /// yet.
@@ -280,7 +285,7 @@ pub enum SkipCause {
 }
 
 impl SkipCause {
-    /// The name in logs and metrics.
+    /// Returns the label for this cause in logs and metrics, such as `leader_absent`.
     pub const fn name(self) -> &'static str {
         match self {
             SkipCause::LeaderAbsent => "leader_absent",
@@ -296,10 +301,12 @@ impl SkipCause {
 pub enum DutyFault {
     /// The peer violated the consensus protocol.
     Consensus(qbft::FaultKind),
-    /// The peer introduced too many distinct values in one consensus instance. The limit is twice the number of nodes.
+    /// The peer's votes in one consensus instance referred to too many new values (such as blocks) that no earlier message had referred to.
+    /// The limit is twice the number of nodes. An honest peer adds at most one per round.
     TooManyValues,
-    /// The peer exceeded its memory quota for consensus values, [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) bytes across all undecided
-    /// duties. Each value is charged to the first peer that signed a vote for it.
+    /// The peer exceeded its memory quota for data proposed in consensus, such as blocks. The quota is
+    /// [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) bytes across all undecided duties. Data counts against the quota of the first peer
+    /// that signed a vote for it.
     TooLargeValues,
     /// The peer signed for a validator outside the cluster.
     ForeignValidator,
@@ -307,7 +314,8 @@ pub enum DutyFault {
     ForeignShare,
     /// The peer signed a message that does not belong to the duty.
     OtherDuty,
-    /// The peer sent a second partial signature for the same duty and validator. Its earlier one was different, or was found to be invalid.
+    /// The peer had already sent a partial signature for this duty and validator. Either the new one differs from it, or the first one was
+    /// invalid, after which the peer gets no second attempt.
     ConflictingPartial,
     /// The peer signed voluntary exits for one validator with more than `MAX_EXITS` different epochs. Exits never expire, so this node
     /// limits how many it stores.
@@ -347,28 +355,29 @@ impl fmt::Display for DutyFault {
 pub struct DutyReport {
     /// The slot and kind of the duty that the validator performed or missed.
     pub duty: Duty,
-    /// The validator.
+    /// The public key of the validator that performed or missed the duty.
     pub key: GroupKey,
     /// Why the duty was missed. `None` if it was done.
     pub missed: Option<Reason>,
     /// The slashing ledger's reason, if the duty was missed because the ledger refused it.
     pub rejection: Option<Rejection>,
-    /// Shares whose partial signature arrived.
+    /// The nodes whose partial signature arrived, each identified by the index of its key share.
     pub participants: Vec<ShareIndex>,
     /// The peers whose partial signature did not arrive, which may include this node.
     pub absent: Vec<PeerIndex>,
 }
 
-/// The outcome of a duty for all its validators together.
+/// A summary of one duty across all validators that had it: how many completed it, why the others missed it, and which nodes signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// The slot and kind of the duty whose outcomes are counted.
     pub duty: Duty,
-    /// How many validators had the duty. A validator counts once for each sync subcommittee.
+    /// How many validators had the duty. For sync contributions and their selection proofs, a validator counts once for each of its
+    /// subcommittees.
     pub expected: usize,
     /// How many of the expected validators completed the duty.
     pub done: usize,
-    /// The distinct reasons why expected validators missed the duty.
+    /// The reasons why validators missed the duty, each listed once. Empty if none missed it.
     pub missed: BTreeSet<Reason>,
     /// How many validators each peer sent a partial signature for, in operator order. Late signatures count too.
     pub partials: Vec<usize>,

@@ -12,14 +12,16 @@ use qbft::PeerIndex;
 /// node's blinded block, and only this node has the payload to publish it.
 #[derive(Debug, Default)]
 pub(crate) struct WholeBlocks {
-    /// The full version of the block that this node blinded, with its payload and blobs.
+    /// The block that this node's beacon node built, with its payload and blobs. Consensus runs on the smaller blinded form, so the full
+    /// block is kept here for publication.
     pub(crate) own: Option<Arc<Proposal>>,
     /// Whether this node has sent its own block's payload envelope to its peers (Gloas).
     pub(crate) is_sent: bool,
-    /// The full blocks received from peers, at most one per peer. Later ones from the same peer are ignored.
+    /// The full blocks received from peers, at most one per peer. Later ones from the same peer are ignored. At first, only the node that
+    /// built a block has its payload.
     ///
-    /// Before Gloas, a peer sends its full block only when this node requests it in order to publish it. From Gloas on, the peer sends the
-    /// block and its payload envelope unasked, so they may arrive before this node sees the consensus decision.
+    /// - Before Gloas, this node requests a copy if the block does not appear on chain, in order to publish it.
+    /// - From Gloas on, peers send their block and payload unasked, so they may arrive before consensus has decided.
     pub(crate) of_peers: BTreeMap<PeerIndex, Arc<Proposal>>,
     /// Whether this node has asked its peers for the full version of the agreed block. It does so when the block does not appear on chain
     /// in time, in order to publish it.
@@ -42,8 +44,9 @@ impl WholeBlocks {
         self.own.as_ref().filter(|whole| decided.is_blinded_form_of(whole))
     }
 
-    /// Returns the decided block together with its payload, if this node has both. This node's own copy is preferred to a peer's, because a
-    /// payload envelope from a peer comes without blobs.
+    /// Returns the full version of `decided`, the block that the cluster agreed on, or `None` if this node does not have it. Returns
+    /// `decided` itself if no cluster node blinded it. A full block that this node built is preferred to one from a peer, because from
+    /// Gloas on, peers send the payload without blobs.
     pub(crate) fn whole_of<'a>(&'a self, decided: &'a Arc<Proposal>) -> Option<&'a Arc<Proposal>> {
         if decided.is_payload_held() {
             self.own.iter().chain(self.of_peers.values()).find(|whole| decided.is_blinded_form_of(whole))

@@ -27,25 +27,27 @@ use crate::{
 pub enum Input {
     /// Only time has passed. Runs any timers that are due.
     Tick,
-    /// Starts a graceful shutdown. Keep stepping until [`Engine::may_stop`](crate::Engine::may_stop) returns true.
+    /// Starts a graceful shutdown. Keep passing inputs to `Engine::step` until [`Engine::may_stop`](crate::Engine::may_stop) returns true.
     Leave,
-    /// The fee recipients that the operators have changed, by validator. Each message holds all changes, not just the latest one.
+    /// The fee recipients that the operators have changed, by validator. The map always holds all changes so far, not just the latest one.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
     /// The operators have agreed on these builders. The list replaces any earlier one.
     Builders(cluster::builders::BuilderList),
-    /// Sets whether the node accepts builder blocks. A node without `--builder-api` adopts its peers' setting, and sends this input when
-    /// that setting changes.
+    /// Sets whether the node accepts builder blocks.
+    ///
+    /// If the operator has not set `--builder-api`, the node adopts the setting of the majority of operators. The caller sends this input
+    /// whenever that changes the node's setting.
     TakesBuilders(bool),
     /// The stored state of the brake, which stops signing after a slashing: the slashed validators, and those that the operator has
     /// acknowledged. Sent at startup, and when the operator acknowledges a slashing.
     Brake(BrakeRecord),
-    /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
-    /// blocks.
+    /// Whether a resharing seems to have replaced this node's key shares: more peers report using other shares than the cluster tolerates
+    /// as faulty. While true, the node signs no attestations or blocks.
     SharesContradicted(bool),
-    /// The peers whose attestations are no evidence that this node's key shares, restored from a backup, are still current.
+    /// The peers that may be about to switch to new key shares because of a resharing. Matters only after a restore from backup.
     ///
-    /// A restored node does not sign until it knows that its shares were not replaced. Normally it is enough to see peers attest with the
-    /// same set of shares. But these peers' shares may be about to expire, and this node would not know when to stop signing.
+    /// A restored node normally starts signing once it sees enough peers attest with shares from its own cluster lock. These peers are not
+    /// counted, because the node would not know to stop when they switch.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -107,9 +109,9 @@ pub enum Input {
     /// The duty engine needs this to check that a peer's proposed block builds on the right payload. It is sent as soon as it is known,
     /// because that check may be due before this node's own block is built.
     HeadPayload {
-        /// The duty whose block is being built.
+        /// The block proposal duty for which the beacon node reported `payload`.
         duty: Duty,
-        /// The payload that the beacon node's head committed to.
+        /// The beacon node's head block, and the hash of the execution payload that the block's bid commits to.
         payload: HeadPayload,
     },
     /// The response to [`crate::Output::CheckBlock`]. The checked block is the parent of a proposed block, or the head that a proposed
@@ -123,7 +125,8 @@ pub enum Input {
         source: Option<BeaconNodeId>,
         /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
-        /// The block's position in the beacon node's chain, if the block is known.
+        /// Where the block lies relative to the beacon node's head, such as how many blocks have followed it. Meaningful only if the block
+        /// is known.
         position: BlockPosition,
     },
     /// The response to [`crate::Output::CheckLiveness`].
@@ -133,13 +136,13 @@ pub enum Input {
         /// The cluster's validators that attested in the epoch. `None` if no beacon node could report them.
         live: Option<BTreeSet<GroupKey>>,
     },
-    /// The beacon node has accepted or refused a publication.
+    /// The response to `Output::Publish`: the beacon node has accepted or refused the signed messages, such as attestations or a block.
     Published {
         /// The duty that was published.
         duty: Duty,
         /// The validators whose signed messages were submitted, each with its subcommittee if it has one.
         assignments: Vec<Assignment>,
-        /// Whether the beacon node has accepted the publication.
+        /// Whether the beacon node accepted the signed messages of the validators in `assignments`.
         accepted: bool,
     },
 
@@ -158,7 +161,8 @@ pub enum Input {
         /// The signatures.
         set: PartialSet,
     },
-    /// A peer's message in the fast protocol, which Phalanx nodes use among themselves instead of Charon's protocol.
+    /// A message from a peer that is neither a consensus vote nor a partial signature. Only Phalanx nodes send these. They belong to the
+    /// fast protocol, Phalanx's extension of the protocol of Charon, Obol's distributed validator client.
     Message {
         /// The peer that sent it, authenticated by the connection.
         from: PeerIndex,
@@ -173,13 +177,13 @@ pub enum Input {
     PeerInfo {
         /// The peer that reported its supported formats.
         peer: PeerIndex,
-        /// Whether the peer accepts a consensus proposal with several sync contributions for one validator, one per subcommittee
-        /// (docs/protocol/wire.md 4.7).
+        /// Whether the peer can decode sync contribution data, as proposed in consensus, that lists several contributions for one
+        /// validator. A validator needs one for each subcommittee that it aggregates (docs/protocol/wire.md 4.7).
         reads_plural_contributions: bool,
     },
 
-    /// The response to [`crate::Output::ExchangePriorities`]: the peers' ranked lists of supported versions, protocols and block types,
-    /// merged into one ranking. Not sent if the lists could not be merged.
+    /// The response to [`crate::Output::ExchangePriorities`]: the versions, protocols and block types (such as builder blocks) that enough
+    /// nodes support, ordered by their combined preference. The caller omits this input if the nodes' lists could not be merged.
     Priorities {
         /// The slot in which the nodes exchanged their lists of supported versions, protocols and block types. Copied from the request,
         /// `Output::ExchangePriorities`.
@@ -187,7 +191,8 @@ pub enum Input {
         /// The versions, protocols and block types that the nodes support in common, as a value for consensus.
         value: Value,
     },
-    /// A peer's clock was measured. That happens when it connects, then regularly, and after [`crate::Output::MeasureClocks`].
+    /// This node has requested a peer's current time, and measured its offset from the local clock. That happens when the peer connects,
+    /// then regularly, and after [`crate::Output::MeasureClocks`].
     PeerClock {
         /// The peer whose clock was measured.
         peer: PeerIndex,
@@ -197,7 +202,8 @@ pub enum Input {
     /// Reports the difference between the machine's wall time and the node's monotonic clock. While they differ, send this once a second,
     /// because the engine counts these inputs to measure how long the difference has lasted. While they are equal, it need not be sent.
     WallTime {
-        /// How far wall time is ahead of the node's monotonic clock, in nanoseconds.
+        /// How far wall time is ahead of the node's monotonic clock, in nanoseconds. That clock is set from wall time at startup, so this
+        /// is normally zero.
         ahead_ns: i64,
     },
 
@@ -210,7 +216,7 @@ pub enum Input {
     },
     /// The validator client submits partial signatures.
     Submit {
-        /// Identifies the request in the response.
+        /// An ID for this submission. The duty engine copies it into `Output::Respond`, so that the caller can match the two.
         request: RequestId,
         /// What the client submits.
         submission: Submission,
@@ -247,27 +253,31 @@ pub enum Input {
         /// Identifies the peer's process, and says whether the peer wants the highest epochs and slot that this node has seen it sign.
         query: WatermarkQuery,
     },
-    /// A peer's response to [`crate::Output::WatermarkQuery`]. If the query set `wants_watermarks`, it includes the highest attestation
-    /// source and target epochs and the highest block slot that the peer has seen this node sign.
+    /// A peer's response to [`crate::Output::WatermarkQuery`]. It always says whether the peer sees a second process running as this node.
+    /// If the query set `wants_watermarks`, it also includes the highest attestation source and target epochs and the highest block slot
+    /// that the peer has seen this node sign.
     WatermarkReply {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
-        /// The peer's report: the highest epochs and slot that it has seen this node sign, and any second process that uses this node's
-        /// identity.
+        /// The peer's report: the highest attestation source and target epochs and block slot that it has seen this node sign, and whether
+        /// it sees a second copy of this node running.
         reply: WatermarkReply,
     },
-    /// The peer is connected, but does not support `Output::WatermarkQuery`. So it cannot report what it has seen this node sign, which
-    /// this node uses to detect an outdated slashing protection database.
+    /// The peer is connected, but does not support `Output::WatermarkQuery`, the query for the highest epochs and slot that it has seen
+    /// this node sign. So it cannot help this node detect an outdated slashing protection database.
     WatermarksUnsupported(PeerIndex),
-    /// The result of [`crate::Output::FastForward`]: the validators whose lower bound for signing was raised. The slashing protection
-    /// database refuses to sign at or below the bound's attestation epochs and block slot. The change is already on disk.
+    /// The result of [`crate::Output::FastForward`], which brings the slashing DB up to the epochs and slots that peers have seen this node
+    /// sign. The list has two kinds of validators:
+    ///
+    /// - Those for which the DB was behind. It now refuses to sign up to those epochs and slots, and this is already on disk.
+    /// - Those whose highest recorded source epoch is unusually old, so that the DB may lack a higher one. Nothing was written for them.
     FastForwarded(Result<Vec<Behind>, Rejection>),
 
     /// The results of the BLS signature checks that the duty engine requested with [`crate::Output::Verify`].
     Verified {
         /// The ID of the `Output::Verify` request whose signatures were checked.
         job: JobId,
-        /// For each item of the job, whether its signature is valid.
+        /// Whether each signature is valid, in the order of `items` in the `Output::Verify` request.
         good: Vec<bool>,
     },
     /// The outcome of [`crate::Output::Combine`].
@@ -321,7 +331,8 @@ pub struct HeadPayload {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Identifies a worker's job, so that the outcome can be matched with its duty.
+/// Identifies an `Output::Verify` or `Output::Combine` request, which the caller runs in the background, so that the result can be matched
+/// with its duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId(pub u64);
 
@@ -392,25 +403,25 @@ pub enum BlockStatus {
     Optimistic,
     /// The beacon node knows the block and has verified it.
     Known {
-        /// Whether the block is from the duty's own slot.
+        /// Whether the checked block's slot is the slot of the duty that it was checked for, rather than an earlier one.
         is_of_slot: bool,
     },
 }
 
-/// Where a block lies relative to the head of the local beacon node's chain.
+/// Where a block lies relative to the head of the local beacon node's chain. Used to validate a block or attestation data that is proposed
+/// in consensus.
 ///
-/// The default means that the block is at the tip, or that the beacon node could not tell. Validation never rejects a value because of the
-/// default.
+/// `BlockPosition::default()` means that the block is the head, or that the beacon node could not tell. That position never causes a
+/// proposal to be rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
-    /// How many verified blocks of the local chain a proposed block would orphan: those after its parent and before its own slot. Capped at
-    /// [`BlockPosition::MOST_LATER_BLOCKS`]. Applies only if the block being located is a proposed block's parent.
+    /// For the parent of a proposed block: how many verified blocks of the local chain lie between the two, and so would be orphaned.
+    /// Capped at [`BlockPosition::MOST_LATER_BLOCKS`]. Not used for attestations.
     pub later_blocks: u8,
-    /// The target checkpoint root that a proposed attestation must have, given its head block. This is the latest block on the head's
+    /// For the head block of a proposed attestation: the target checkpoint root that goes with it. This is the latest block on the head's
     /// branch at or before the first slot of the duty's epoch.
     ///
-    /// `None` if the head is on the beacon node's canonical chain, or branched off it, after that slot. The beacon node's own target then
-    /// applies.
+    /// `None` if that branch and the beacon node's canonical chain share a block later than that slot. Both then have the same target.
     pub checkpoint: Option<Root>,
 }
 
@@ -477,7 +488,8 @@ pub enum ClientQuery {
     /// Submits the validator client's partial sync committee selection proofs, and requests the complete proofs that are combined from all
     /// nodes' partial ones.
     SyncSelections(Vec<SyncCommitteeSelection>),
-    /// Which of these validators aggregate, according to their complete selection proofs. The request also submits the partial proofs.
+    /// Asks which of these validators are aggregators. The request carries selection proofs signed with this node's key shares. The answer
+    /// comes from the complete proofs, which are combined from the nodes' partial ones.
     Aggregators(Vec<AggregatorQuery>),
     /// Requests the execution payload of the block that the cluster agreed on, for the validator client to sign (Gloas).
     Payload {
@@ -493,12 +505,13 @@ pub enum ClientQuery {
     },
     /// Requests the head block for sync committee members to sign.
     ///
-    /// If the messages are due and the slot's block has not arrived, the nodes may have different heads. The engine then delays its
-    /// response briefly, to choose the same head as its peers. In all other cases it responds at once.
+    /// If sync committee messages are due and the slot's block has not arrived, the nodes may have different heads. The duty engine then
+    /// delays its response briefly, to choose the same head as its peers. In all other cases it responds at once.
     SyncHead {
         /// The current slot.
         slot: Slot,
-        /// The local beacon node's head. The beacon node has verified it, so it is not optimistic.
+        /// The local beacon node's head, which is the response unless a better head is known. The caller must not pass an optimistic head,
+        /// one that the execution client has not verified.
         local: Root,
     },
 }
@@ -549,7 +562,8 @@ pub enum ClientResponse {
     Aggregate(Box<Attestation>),
     /// A contribution to sign.
     Contribution(Box<SyncCommitteeContribution>),
-    /// The complete selection proofs that are available, in the order of the request.
+    /// The response to `ClientQuery::CommitteeSelections`: the selection proofs combined from the nodes' partial signatures, in the order
+    /// requested. Proofs that could not be combined are left out.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
     /// The complete sync subcommittee selection proofs that are available, in the order of the request.
     SyncSelections(Vec<SyncCommitteeSelection>),

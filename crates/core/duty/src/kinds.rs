@@ -1,7 +1,7 @@
 //! The logic that is specific to each kind of duty, with one file per kind or pair of related kinds.
 //!
-//! The engine treats all kinds alike: it reaches consensus, requests a permit from the ledger, collects signatures and publishes. For
-//! anything kind-specific it calls the kind's [`Steps`], which only read the node's state and return what to do.
+//! The duty engine treats all kinds alike: it reaches consensus, asks the slashing DB for permission to sign, collects signatures and
+//! publishes. For anything kind-specific it calls the kind's [`Steps`], which only read the node's state and return what to do.
 
 mod aggregator;
 mod attester;
@@ -36,7 +36,7 @@ use crate::{
     Publication, Reason, Signed, SyncMember,
 };
 
-/// A read-only view of the engine's state, passed to the kind-specific `Steps`.
+/// A read-only view of the duty engine's state. It is passed to the `Steps` trait, which each kind of duty implements with its own logic.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) config: &'a Config,
@@ -67,13 +67,14 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// Returns why the duty cannot proceed, if it still lacks a result from another duty. Checks only the validator in `_assignment` if one
-    /// is given, and otherwise the whole duty.
+    /// Returns why the duty cannot proceed, if it still needs a result from another duty, such as a selection proof. `_assignment` limits
+    /// the check to one validator (and sync subcommittee, if any). If it is `None`, the whole duty is checked.
     fn missing(&self, _view: View<'_>, _slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         None
     }
 
-    /// Returns what to request from the beacon node, or `None` while a prerequisite is missing.
+    /// Returns which data to request from the beacon node for the duty in `_slot`. `None` while something that the request needs is
+    /// missing, such as the RANDAO reveal for a block.
     fn fetch(&self, _view: View<'_>, _slot: Slot) -> Option<Fetch> {
         None
     }
@@ -95,22 +96,23 @@ pub(crate) trait Steps: Sync {
         Err(Reason::NotTheDecidedValue)
     }
 
-    /// Why the validator client's request can never be fulfilled, if that is known.
+    /// Returns why `_query`, a validator client's request for data to sign, can never be fulfilled, for example because no validator is an
+    /// aggregator. `None` if it may still succeed.
     fn why_it_cannot_come(&self, _view: View<'_>, _slot: Slot, _query: &ClientQuery) -> Option<Reason> {
         None
     }
 
-    /// Whether a peer's signed message is plausible for this duty, slot and validator. Runs only the checks that do not need the value
-    /// decided in consensus.
+    /// Whether a message that a peer has signed belongs to this duty, for example whether it has the right type and slot. This neither
+    /// verifies the signature nor requires consensus to have reached a decision.
     fn is_signed(&self, _view: View<'_>, _slot: Slot, _key: &GroupKey, _signed: &Signed) -> bool {
         false
     }
 
-    /// Returns the validators for which the key share `_share` has used up its quota of stored partial signatures. Its signatures for these
-    /// validators in `_slot` are rejected.
+    /// Returns the validators for which this node stores no more partial signatures from the key share `_share`, because it has reached its
+    /// quota. Only voluntary exits have a quota, since they never expire and could pile up.
     ///
-    /// Only voluntary exits have a quota, because they never expire and could pile up. An exit is stored under the first slot of its epoch.
-    /// Signatures already stored under `_slot` do not count, so resending an exit never exceeds the quota.
+    /// `_slot` identifies the exit that is being added: it is the first slot of the exit's epoch. An earlier copy of that same exit is not
+    /// counted, so resending is always allowed.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
@@ -138,11 +140,11 @@ pub(crate) struct Proposed<'a> {
     pub(crate) is_late: bool,
     /// Whether more nodes have proposed or voted for this value than may be faulty, so that at least one honest node has accepted it.
     pub(crate) is_vouched_for: bool,
-    /// Whether the proposal is attestation data whose target differs from that of this node's own data, but is still acceptable. Targets
-    /// differ when an epoch's first block is late. Two cases are acceptable:
+    /// Whether the proposed attestation data is acceptable although its target differs from that of this node's own data. Targets differ
+    /// when an epoch's first block is late, and only some nodes have seen it. Two cases are acceptable:
     ///
-    /// - The proposed target is newer, and this node's beacon nodes have since moved to it.
-    /// - The proposed target is the one from before the late block, and a quorum has already voted for the proposal.
+    /// - The proposal's target is the late block, and this node's beacon nodes have since verified that block.
+    /// - The proposal's target is the block before it, and a quorum has already voted for the proposal.
     pub(crate) is_target_tolerated: bool,
 }
 
@@ -152,7 +154,8 @@ pub(crate) struct Submitted {
     pub(crate) key: GroupKey,
     pub(crate) signed: Signed,
     pub(crate) signature: SignatureBytes,
-    /// The selection proof inside an aggregate or a contribution.
+    /// The selection proof inside an aggregate or a sync contribution, as (the message that the proof signs, the proof itself). `None` for
+    /// other messages.
     pub(crate) selection: Option<(Signed, SignatureBytes)>,
 }
 
@@ -228,7 +231,7 @@ impl<'a> View<'a> {
         self.schedule.knows(self.window, Duty::new(slot, kind))
     }
 
-    /// Returns the group key of the cluster's validator with this index.
+    /// Returns the public key of the cluster's validator with this index.
     pub(crate) fn key_of(self, validator: eth::ValidatorIndex) -> Result<GroupKey, Reason> {
         if !self.schedule.knows_validators() {
             return Err(Reason::DutiesUnknown);
@@ -247,7 +250,8 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.all_complete())
     }
 
-    /// Returns the group signatures that have been combined for a duty so far. The signed messages are not included.
+    /// Returns the validator signatures that have been combined from partial signatures for a duty so far. Unlike `complete`, it returns
+    /// the signatures without the messages that they sign.
     pub(crate) fn signatures(
         self,
         slot: Slot,
@@ -266,10 +270,10 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns the block's status at the local beacon node, or `None` until the beacon node has responded.
+    /// Returns whether the local beacon node knows the block `root` and has verified it, or `None` until the beacon node has responded.
     ///
-    /// The latest head event supplies the status only for a verified head. The engine must query an optimistic head's status, because no
-    /// event reports when that head becomes verified.
+    /// If the latest head event announced this block as verified, no request is needed. A block that was announced as optimistic must still
+    /// be queried, because no event reports when it becomes verified.
     fn block_status(self, slot: Slot, agreement: &Agreement, root: &Root) -> Option<BlockStatus> {
         let head = self.schedule.head().filter(|head| head.root == *root && !head.is_optimistic);
         let announced = head.map(|head| BlockStatus::Known { is_of_slot: head.slot == slot });
@@ -296,7 +300,7 @@ pub(crate) fn aggregating(proving: Duty) -> Duty {
     Duty::new(proving.slot, kind)
 }
 
-/// Whether the sync subcommittee exists.
+/// Whether `subcommittee` is a valid sync subcommittee index, that is, below `SYNC_SUBCOMMITTEES`.
 pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
     subcommittee.0 < eth::SYNC_SUBCOMMITTEES
 }

@@ -13,29 +13,33 @@ const LEAST_EXCESS: usize = 2;
 /// counts differ when a leader's round fails and another node's block is used instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
-    /// The node that `led` and `turns` refer to.
+    /// The node whose record as consensus leader this struct describes.
     pub leader: PeerIndex,
     /// For how many of the recent blocks the node was the consensus leader.
     pub led: usize,
-    /// The number of recent blocks for which `leader` should have been the consensus leader. For each block, that is the first node in the
-    /// leader rotation that was online and able to lead.
+    /// For how many of the recent blocks this node should have been the consensus leader. For each block, that is the first node in the
+    /// leader rotation that was online and had not reported a problem, such as a failed beacon node.
     pub turns: usize,
-    /// The number of recent blocks over which `led` and `turns` were counted.
+    /// The number of the cluster's recent blocks that were examined. The other counts are out of this total.
     pub blocks: usize,
 }
 
-/// For one decided block: the node that actually proposed it as consensus leader, and the node that the leader rotation had chosen.
+/// For one block that the cluster agreed on: the node that proposed it as consensus leader, and the node whose turn it was to lead. Used to
+/// detect a node that takes over other nodes' turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lead {
-    /// The node whose turn it was to propose the block: the first in the duty's leader order, starting at round 1, that was online and able
-    /// to lead. Differs from `leader` if another node took over.
+    /// The node that should have led consensus on the block: the first in the leader rotation that was online and had not reported a
+    /// problem, such as a failed beacon node.
+    ///
+    /// If its round failed, `leader` is the node that led instead.
     pub turn: PeerIndex,
     /// The first cluster node that this node saw propose the block as consensus leader. Leaders of later rounds may have re-proposed it.
     pub leader: PeerIndex,
 }
 
 impl LeaderShare {
-    /// How many of the cluster's latest blocks are examined to detect a node that takes over other nodes' turns as consensus leader.
+    /// How many of the cluster's latest blocks are examined to detect a node that leads consensus more often than its fair share. A node
+    /// leads out of turn when the previous leader's round fails.
     pub const BLOCKS: usize = 32;
 
     /// Checks whether the consensus leader of the latest block leads more often than the leader rotation intends. `leads` lists the

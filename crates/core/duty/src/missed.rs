@@ -10,29 +10,29 @@ use crate::{Assignment, Content, Duty, DutyKind, Reason};
 /// How far one validator's duty progressed. Used to explain a miss.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
-    /// The local validator client signed.
+    /// The local validator client has submitted its partial signature for this duty.
     pub(crate) own_partial: bool,
     /// The group signature is complete.
     pub(crate) complete: bool,
-    /// No block could be requested, because the RANDAO reveal is incomplete.
+    /// No block could be requested, because the nodes' partial RANDAO reveals have not been combined into the validator's reveal.
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that reported the duties was missing blocks, so the duties may be wrong. A missed duty may then be blamed on
+    /// The beacon node that reported the duties was missing blocks, so the duties may be wrong. A miss may then be reported with the reason
     /// `DutiesUnknown`.
     ///
-    /// Always false when this struct is used to choose the error for a validator client's request. `DutiesUnknown` reaches the client as a
-    /// server error, which would make the node look broken even in harmless cases, such as having no aggregate to return.
+    /// Callers leave this false when they choose an error to return to the validator client. That reason would become a server error, and
+    /// make the node look broken even in harmless cases, such as having no aggregate to return.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different signing roots appear in the partial signatures for this validator. More than one means that the nodes signed
     /// different messages.
     pub(crate) roots: usize,
-    /// How many key shares have provided a partial signature, over any root.
+    /// How many key shares have provided a partial signature, whether or not they signed the same message.
     pub(crate) shares: usize,
     /// The number of partial signatures needed for a group signature.
     pub(crate) threshold: usize,
-    /// Set if this duty still lacks a result from another duty. The reason names the missing result: the selection proofs, the decided
-    /// attestation data, or a sync committee message.
+    /// Set if this duty is still waiting for the output of an earlier duty. The reason says what is missing, such as the selection proofs,
+    /// the attestation data that the cluster agreed on, or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
     /// What delayed the duty.
     pub(crate) delays: Delays,
@@ -45,7 +45,7 @@ pub(crate) struct Delays {
     pub(crate) block_late: bool,
     /// The cluster reached consensus so close to the duty's deadline that too little time was left to sign.
     pub(crate) decided_late: bool,
-    /// The slashing ledger's disk write was so slow that too little time was left to sign.
+    /// The slashing DB, which must record a message on disk before it may be signed, was so slow that too little time was left to sign.
     pub(crate) permit_late: bool,
     /// The slot's head block was optimistic (not verified by the execution client), which keeps the validator client from signing. Set only
     /// for sync committee messages and their selection proofs.

@@ -22,20 +22,21 @@ use crate::{
 /// An action for the caller to execute, produced by [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Output {
-    /// Request the epoch's duties from the beacon node; respond with `Resolved` or `ResolveFailed`. If some kinds of duty arrive later,
-    /// send another `Resolved` with all duties known so far. A request that is still in flight need not be repeated.
+    /// Request the epoch's duties from the beacon node, and pass the result to the duty engine as `Input::Resolved` or
+    /// `Input::ResolveFailed`. If the beacon node returns some kinds of duty later than others, pass another `Input::Resolved` with all
+    /// duties known so far. A request that is still in flight need not be repeated.
     Resolve(Epoch),
-    /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
+    /// Request the duty's data, such as a block, from the beacon node, for this node to propose in consensus. Pass the result to the duty
+    /// engine as `Input::Fetched` or `Input::FetchFailed`.
     Fetch {
         /// The duty whose data, such as a block or attestation data, is to be fetched.
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest head of the beacon node to be queried, which the `source` field names. If `source` is `None`, the head that this node
-        /// follows.
+        /// The latest head announced by the beacon node `source`. If `source` is `None`, the head that this node follows.
         ///
-        /// The caller must check whether the fetched data builds on an optimistic block. Pass this head to `block_to_verify` in
-        /// [`crate::chain`], so that the check is skipped if the data builds on it and it is already verified.
+        /// The caller must check that the fetched data does not build on an optimistic block. Pass this field to `block_to_verify` in
+        /// [`crate::chain`], which returns the block to check. No check is needed if the data builds on this head and the head is verified.
         head: Option<Head>,
         /// The only beacon node to query. If `None`, query the beacon nodes in rank order.
         ///
@@ -48,7 +49,7 @@ pub enum Output {
     PollCheckpoints {
         /// The beacon node to request the attestation data from.
         source: BeaconNodeId,
-        /// The slot to request attestation data for.
+        /// The slot to request attestation data for. That data shows the beacon node's source and target checkpoints.
         slot: Slot,
     },
     /// Query the beacon nodes in this order from now on. Never emitted if there is only one beacon node.
@@ -61,9 +62,11 @@ pub enum Output {
         /// The head event to forward to the validator clients.
         head: Head,
     },
-    /// Request from the beacon node which of the cluster's validators have attested in the epoch; respond with `Liveness`.
+    /// Ask the beacon node which of the cluster's validators have attested in the epoch. Pass the result to the duty engine as
+    /// `Input::Liveness`.
     CheckLiveness(Epoch),
-    /// Submit the builder registrations in the cluster's lock to the beacon nodes again.
+    /// Submit the pre-signed builder registrations from the cluster lock to the beacon nodes. Emitted once per epoch, with the current
+    /// epoch, but only before Gloas and if the node accepts builder blocks.
     Register(Epoch),
     /// These validators are aggregators. Subscribe the beacon nodes to their committees' attestation subnets.
     Subscribe(Vec<AttesterDuty>),
@@ -72,7 +75,7 @@ pub enum Output {
     CheckBlock {
         /// The duty whose consensus proposal builds on or attests to `block`.
         duty: Duty,
-        /// The root of the block to check.
+        /// The root of the block to look up at the beacon nodes, to learn whether they know it and have verified it.
         block: Root,
     },
     /// Submit signed objects to the beacon node, until it accepts them or the duty expires; respond with `Published`.
@@ -99,8 +102,8 @@ pub enum Output {
         /// Charon's protocol attaches all of this data to the message. So skip a peer that speaks only that protocol if any of the data is
         /// missing, or cannot be represented in Charon's wire format.
         values: Vec<Value>,
-        /// Whether to attach the proposed data (such as the block) to the message, rather than send only its hash. Data behind the
-        /// message's other hashes, such as those of earlier rounds, is never attached.
+        /// Whether to attach the proposed data (such as the block) to the message, rather than send only its hash. The message may also
+        /// refer to data from earlier rounds by hash. That data is never attached.
         ///
         /// Applies only to peers that speak Phalanx's own protocol. Charon's protocol always attaches all the data.
         sends_value: bool,
@@ -114,7 +117,7 @@ pub enum Output {
     },
     /// Send this node's partial signatures.
     SendPartials {
-        /// The receivers.
+        /// Whether to send the partial signatures to all peers or to one.
         to: To,
         /// The signatures made with this node's key shares for one duty.
         set: PartialSet,
@@ -123,33 +126,35 @@ pub enum Output {
     /// Exchange *priorities* with all peers: each node's ranked lists of supported versions, protocols and block types
     /// (docs/protocol/wire.md 4.8). Return the result to the engine as `Input::Priorities`.
     ExchangePriorities {
-        /// The slot that identifies this exchange of supported versions, protocols and block types. Copy it into the resulting
-        /// `Input::Priorities`.
+        /// The slot that identifies this exchange, in which the nodes tell each other which versions, protocols and block types they
+        /// support. Copy it into the resulting `Input::Priorities`.
         slot: Slot,
         /// How long to wait for peers to respond, in nanoseconds.
         timeout_ns: i64,
     },
-    /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
+    /// Measure now how far each connected peer's clock is from this node's. Pass each result to the duty engine as `Input::PeerClock`.
     MeasureClocks,
     /// Advance the node's internal clock to the machine's system time (wall time).
     ///
     /// The internal clock runs on a monotonic timer, so it does not follow jumps in the system time. This is sent when it has fallen
     /// behind, and the peers' clocks confirm that the system time is right.
     TakeUpWallTime {
-        /// How far the machine's system time is ahead of the node's monotonic clock, in nanoseconds.
+        /// How many nanoseconds to advance the node's monotonic clock by. That clock was set from the system time at startup, and has since
+        /// fallen this far behind it.
         ahead_ns: i64,
     },
     /// Shut the node down cleanly so that it restarts. The node's monotonic clock has diverged from the machine's wall time, and a restart
     /// resets it to wall time.
     Restart,
 
-    /// Ask a peer for the highest epochs and slot that it has seen this node sign. Respond with `WatermarkReply`, or with
-    /// `WatermarksUnsupported` if the peer does not support the query. If the request fails, do not respond: the engine repeats the query
-    /// regularly.
+    /// Ask a peer for the highest epochs and slot that it has seen this node sign. Pass its reply to the duty engine as
+    /// `Input::WatermarkReply`, or pass `Input::WatermarksUnsupported` if the peer does not support the query. If the request fails, pass
+    /// nothing: the duty engine repeats the query regularly.
     WatermarkQuery {
         /// The peer to ask what it has seen this node sign.
         to: PeerIndex,
-        /// Identifies this node's process, and says whether it wants the highest epochs and slot that the peer has seen this node sign.
+        /// The query to send. It identifies this process, so that the peer can detect two running copies of this node. It also asks for the
+        /// highest epochs and slot that the peer has seen this node sign, unless the peer has already reported them.
         query: WatermarkQuery,
     },
     /// Reply to a peer's `Input::WatermarkQuery` with the highest attestation epochs and block slot that this node has seen that peer sign.
@@ -160,8 +165,8 @@ pub enum Output {
         /// The highest epochs and slot that this node has seen the peer sign, and any second process that uses the peer's identity.
         reply: WatermarkReply,
     },
-    /// Make the slashing ledger refuse to sign at or below the given epochs and slot of each validator; respond with `FastForwarded`.
-    /// Needed where peers have seen this node sign for later epochs or slots than the ledger has recorded.
+    /// Make the slashing DB refuse to sign at or below the given epochs and slot of each validator. This covers signatures that peers have
+    /// seen from this node, but that the slashing DB may not have recorded. Pass the result to the duty engine as `Input::FastForwarded`.
     FastForward(Vec<(GroupKey, Watermark)>),
     /// Store, for the next start, the highest attestation epochs and block slot that each peer was seen to sign (its *watermarks*). Peers
     /// query them to detect that their slashing protection database is outdated.
@@ -171,7 +176,7 @@ pub enum Output {
     /// Persist a peer's partial selection proofs, because peers send them only once, up to two epochs before they are needed. After a
     /// restart, feed the stored proofs back to the duty engine as `Input::Partials`.
     StoreSelections {
-        /// The peer that sent the proofs.
+        /// The peer that sent the partial selection proofs in `set`.
         from: PeerIndex,
         /// The peer's partial selection proofs for the cluster's validators.
         set: PartialSet,
@@ -185,10 +190,10 @@ pub enum Output {
     /// failure is harmless: the next start just runs the check again.
     DeleteMarker(Marker),
 
-    /// Send validator clients a head event for this block. Other nodes of the cluster have the block as their head, but this node's beacon
-    /// node has not announced it.
+    /// Send validator clients a head event for this block, so that their sync committee messages sign the same head as the peers'. Other
+    /// nodes of the cluster have the block as their head, but this node's beacon node has not announced it.
     AnnounceHead(Head),
-    /// Respond to a validator client.
+    /// Respond to a validator client's request for data to sign (`Input::Query`), or to its submission of signatures (`Input::Submit`).
     Respond {
         /// The ID from the `Input::Query` or `Input::Submit` that this responds to.
         request: RequestId,
@@ -198,7 +203,7 @@ pub enum Output {
 
     /// Check whether the slashing ledger would permit signing a proposed value, without recording anything; respond with `Consulted`.
     Consult {
-        /// The duty whose proposed consensus value is being checked.
+        /// The duty whose proposed block or attestation data the slashing DB is to check.
         duty: Duty,
         /// The hash of the proposed block or attestation data. Copy it into `Input::Consulted`.
         value: Hash,
@@ -241,7 +246,8 @@ pub enum Marker {
     /// ended.
     Doppelganger,
     /// The marker file for a node that has replaced Charon, Obol's distributed validator client. Its new slashing protection database may
-    /// lack Charon's last signatures. The file is deleted once the database has been checked against the signatures that peers have seen.
+    /// lack Charon's last signatures, so it must be checked against the signatures that peers have seen. While the file exists,
+    /// `--trust-ledger` cannot skip that check. The file is deleted once the check has passed.
     AfterCharon,
 }
 
@@ -282,8 +288,8 @@ pub enum Fetch {
     },
     /// Fetch a sync committee contribution for each of these aggregators and subcommittees.
     Contributions(Vec<WantedContribution>),
-    /// The data of a payload attestation for these validators. Do not poll the beacon node: the engine emits this fetch again until the
-    /// data is final.
+    /// The data of a payload attestation for these validators. Request it just once, without retrying. The duty engine repeats this fetch
+    /// for as long as the slot's block, payload or blobs may still arrive and change the data.
     PayloadAttestation(Vec<GroupKey>),
 }
 
@@ -305,7 +311,7 @@ pub enum Publication {
     Attestations(Vec<SingleAttestation>),
     /// A block with its group signature.
     Block(Box<SignedProposal>),
-    /// Aggregates with group signatures.
+    /// Aggregate attestations, each with its aggregator's signature, combined from the nodes' partial signatures.
     Aggregates(Vec<SignedAggregateAndProof>),
     /// Sync committee messages with group signatures.
     SyncMessages(Vec<SyncCommitteeMessage>),
@@ -315,21 +321,22 @@ pub enum Publication {
     Exit(SignedVoluntaryExit),
     /// The execution payload of a self-built block (Gloas), with the proposer's signature combined from the nodes' partial signatures.
     Payload(Box<SignedOwnPayload>),
-    /// Payload attestations with group signatures.
+    /// Payload attestations, each with its validator's signature, combined from the nodes' partial signatures.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
-    /// Proposer preferences with group signatures.
+    /// Proposer preferences, each with its validator's signature, combined from the nodes' partial signatures.
     ProposerPreferences(Vec<SignedProposerPreferences>),
     /// The messages with which a proposer authenticates its requests to block builders (`BuilderRequestAuth` in the builder specification).
     /// Each has the validator's combined signature.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
-/// A signature to verify.
+/// One BLS signature in an `Output::Verify` request, with the signing root and the key to verify it against.
 #[derive(Clone, Copy, Debug)]
 pub struct Verify {
-    /// The validator.
+    /// The public key of the validator for which the signature was made.
     pub key: GroupKey,
-    /// The share that has signed. `None` for a signature by the group key.
+    /// For a partial signature, the index of the validator's key share to verify it against. `None` for a complete signature, which is
+    /// verified against `key`.
     pub share: Option<ShareIndex>,
     /// The 32 bytes that are signed.
     pub signing_root: Root,
@@ -342,7 +349,7 @@ pub struct Verify {
 pub struct Combine {
     /// The validator's public key.
     pub key: GroupKey,
-    /// The 32 bytes that are signed.
+    /// The signing root that all the partial signatures in `partials` sign.
     pub signing_root: Root,
     /// At least a threshold of partial signatures of distinct shares.
     pub partials: Vec<(ShareIndex, SignatureBytes)>,

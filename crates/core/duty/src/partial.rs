@@ -23,7 +23,7 @@ pub struct PartialSet {
 pub struct Partial {
     /// The share that signed.
     pub share: ShareIndex,
-    /// What was signed.
+    /// The message that `signature` signs, such as attestation data or a block.
     pub signed: Signed,
     /// The compressed signature.
     pub signature: SignatureBytes,

@@ -11,8 +11,8 @@ use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSe
 
 /// Collects the partial signatures of one duty, for each `Assignment`: a validator, plus a subcommittee for sync contributions.
 ///
-/// Each key share gets one signature per assignment. An honest node signs only one message, so a second signature is a fault and cannot
-/// displace the first. Memory is therefore bounded by assignments × shares, or by shares alone if a single validator has the duty.
+/// At most one signature is stored per key share and assignment, which bounds the memory that a peer can fill. An honest node signs only
+/// one message, so a second signature is a fault and cannot displace the first. Proposer preferences are the exception: see `may_change`.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
@@ -22,8 +22,8 @@ pub(crate) struct PartialSignatures {
     /// Whether a new partial signature may replace an earlier one from the same key share. True only for proposer preferences: they contain
     /// the dependent root, so they must be signed again if a reorg changes it.
     may_change: bool,
-    /// The combined signatures, sorted by `Assignment` for binary search. `None` until the duty is over. Finished entries then move here
-    /// from the `assignments` map, where they take five times the memory.
+    /// The combined signatures, sorted by validator and subcommittee for binary search. `None` until the duty is over. Finished entries
+    /// then move here from the `assignments` map, which cuts their memory use to a fifth.
     settled: Option<Box<[Settled]>>,
 }
 
@@ -35,9 +35,9 @@ const PROPOSERS: usize = 4;
 /// the layout is kept small.
 #[derive(Debug, Default)]
 struct Gathered {
-    /// The partial signatures, sorted by share index, with no spare capacity.
+    /// The partial signatures, sorted by share index. The vector has no spare capacity, to save memory.
     partials: Vec<Stored>,
-    /// Shares whose signature turned out to be wrong.
+    /// The indices of the key shares whose partial signature was found to be invalid.
     culprits: Box<[ShareIndex]>,
     /// Set while a background job combines the partial signatures. Holds the root that they sign, and how many the job was given. The count
     /// is kept so that a failed job is not repeated with the same signatures.
@@ -46,7 +46,7 @@ struct Gathered {
     /// would fail again, so the next attempt waits until there are more.
     fruitless: usize,
     complete: Option<Box<Complete>>,
-    /// Whether the beacon node accepted the complete signature.
+    /// Whether the beacon node accepted the signed message, such as an attestation, when this node published it.
     is_published: bool,
 }
 
@@ -60,7 +60,8 @@ struct Stored {
     signature: SignatureBytes,
 }
 
-/// A compact record of one validator's combined signature. It replaces the `Gathered` entry once the duty is over.
+/// A compact record of one validator's combined signature. Once the duty is over, it replaces the larger `Gathered` entry, which also holds
+/// the partial signatures and the message.
 #[derive(Debug)]
 struct Settled {
     assignment: Assignment,
@@ -107,8 +108,8 @@ pub(crate) enum Added {
     /// The signature was rejected, because the same key share has already sent one for this validator and duty. The earlier signature was
     /// different, or was found to be invalid.
     Conflicting,
-    /// The signature was rejected because it is for one validator too many. Some duties limit how many validators a key share may sign for.
-    /// For a block proposal, for example, the limit is one.
+    /// The signature was rejected because its key share has already signed for as many validators as this duty allows. For example, a slot
+    /// has one proposer, so each node may sign a block for only one validator.
     OtherValidator,
 }
 
@@ -119,7 +120,7 @@ pub(crate) enum SignatureStatus {
     New,
     /// An identical signature from this key share was stored earlier.
     Known,
-    /// The share has already signed a different root.
+    /// This key share has already signed otherwise: its stored signature for the same duty and validator is for a different message.
     Otherwise,
 }
 
@@ -204,9 +205,11 @@ impl PartialSignatures {
     }
 
     /// Saves memory once the duty's attestations will no longer be resent. For each published attestation, drops the message and the
-    /// partial signatures, and keeps only the combined signature and the root that each key share signed.
+    /// partial signatures. Keeps the combined signature and the signing root that each key share signed, so that a late partial signature
+    /// still counts as participation.
     ///
-    /// Nothing is dropped for a validator that had an invalid partial signature.
+    /// Nothing is dropped for a validator that had an invalid partial signature. The compact record could not hold which key share was at
+    /// fault.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -218,10 +221,11 @@ impl PartialSignatures {
         });
     }
 
-    /// Saves memory by replacing validators' collected partial signatures with a compact record of the combined signature. `remains`
-    /// returns that record for a validator, or `None` to keep its partial signatures.
+    /// Saves memory once the duty is over, by replacing validators' partial signatures and messages with a compact record of the combined
+    /// signature (`Settled`).
     ///
-    /// The records are built once, when the duty is over. Later calls do nothing, so a validator that was kept in full stays that way.
+    /// The callback `remains` builds that record for each validator, or returns `None` to keep the validator's full data. Only the first
+    /// call to this method has any effect.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());
@@ -240,7 +244,7 @@ impl PartialSignatures {
         self.settled.as_ref()?.get(self.place_of(assignment)?)
     }
 
-    /// Records that the beacon node accepted the message with this validator's group signature.
+    /// Records that the beacon node accepted this duty's signed message, such as an attestation, for the validator in `assignment`.
     pub(crate) fn publish(&mut self, assignment: &Assignment) {
         if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.is_published = true;
@@ -300,15 +304,16 @@ impl PartialSignatures {
         settled.chain(self.all_complete().map(|(assignment, complete)| (assignment, &complete.signature)))
     }
 
-    /// Returns the combined group signatures with their messages, for publication. Entries that were compacted after the duty ended have no
-    /// message, and are left out.
+    /// Returns the combined validator signatures with their messages, for publication. Leaves out those whose message was dropped to save
+    /// memory after the duty ended.
     pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Assignment, &Complete)> {
         self.assignments
             .iter()
             .filter_map(|(assignment, gathered)| Some((assignment, gathered.complete.as_deref()?)))
     }
 
-    /// Returns how many different roots the key shares have signed for the validator and subcommittee in `assignment`.
+    /// Returns how many different messages (signing roots) the key shares have signed for one validator. `assignment` names the validator,
+    /// and its subcommittee for sync contributions.
     pub(crate) fn roots(&self, assignment: &Assignment) -> usize {
         let messages = self.assignments.get(assignment).into_iter().flat_map(Gathered::messages);
         messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
@@ -320,7 +325,8 @@ impl PartialSignatures {
         self.assignments.keys().map(|assignment| self.roots(assignment)).max().unwrap_or_default()
     }
 
-    /// Returns the key shares that have signed for the validator and subcommittee in `assignment`.
+    /// Returns the indices of the key shares that have provided a partial signature for one validator. `assignment` names the validator,
+    /// and its subcommittee for sync contributions.
     pub(crate) fn shares(&self, assignment: &Assignment) -> Vec<ShareIndex> {
         let signers =
             self.settled(assignment).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
@@ -328,8 +334,8 @@ impl PartialSignatures {
         signers.map(|(share, _)| *share).chain(stored.map(|stored| stored.share)).collect()
     }
 
-    /// Compares a partial signature with the one that is already stored for the same `share` and `assignment`, if any. Returns whether it
-    /// is new, a duplicate, or in conflict.
+    /// Compares a partial signature with the one that is already stored for the same key share and validator, if any. Returns whether it is
+    /// new, a duplicate, or in conflict. `assignment` names the validator, and its subcommittee for sync contributions.
     pub(crate) fn signature_status(
         &self,
         assignment: &Assignment,
@@ -386,7 +392,7 @@ impl PartialSignatures {
         self.assignments.iter().filter_map(alike).collect()
     }
 
-    /// The validators for which the share has signed.
+    /// The validators for which this duty holds a partial signature with the share index `share`.
     pub(crate) fn signed_by(&self, share: ShareIndex) -> impl Iterator<Item = GroupKey> {
         let signed = self.assignments.iter().filter(move |(_, gathered)| gathered.of(share).is_some());
         signed.map(|(assignment, _)| assignment.key)
@@ -433,11 +439,11 @@ impl Gathered {
         }
     }
 
-    /// Returns the first stored message with this signing root. If some nodes sent a whole block with their partial signatures and others
-    /// only its root, returns the whole block.
+    /// Returns the first stored message with the signing root `root`. A node may send either a whole block or just the block root with its
+    /// partial signature. If both are stored, returns the whole block.
     ///
-    /// The message may be a peer's copy, and copies can differ in fields that the signature does not cover. When it publishes, this node
-    /// takes those fields from its own data where it can.
+    /// The message may be a peer's copy, and copies can differ in fields that the signature does not cover, such as an attestation's
+    /// validator index. When it publishes, this node takes those fields from its own beacon node's data where it can.
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()

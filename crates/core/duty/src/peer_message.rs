@@ -67,7 +67,8 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// Returns the duty that this message belongs to and expires with. Statuses and reports have none, since the next one replaces them.
+    /// Returns the duty that this message belongs to and expires with. `None` for the periodic messages (`Status`, `BeaconNodes` and
+    /// `Slashed`), since the next one replaces them.
     pub fn duty(&self) -> Option<Duty> {
         match self {
             PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_) => None,
@@ -85,7 +86,7 @@ impl PeerMessage {
 /// The status that a node regularly sends to each peer. A false status can waste consensus rounds, but cannot affect safety.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The first slot in whose consensus instances the sender votes. `None` while it is not voting.
+    /// The sender votes in QBFT consensus on the duties of this slot and later ones. `None` while it does not vote on any duty.
     pub votes_from: Option<Slot>,
     /// The duties still in consensus for which the sender has nothing to propose as leader, for example because its beacon nodes failed or
     /// are behind. Lists only the latest [`PeerStatus::MOST_FAILED`].
@@ -96,8 +97,8 @@ pub struct PeerStatus {
     /// Whether the sender's network latency is too high for a round to finish within the standard QBFT timer. Slow peers that the sender
     /// does not need for a quorum are ignored.
     pub has_slow_lines: bool,
-    /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets `votes_from` to `None`,
-    /// which tells them that it no longer votes.
+    /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets this status's
+    /// `votes_from` to `None`. That tells them not to count on it in consensus.
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
@@ -112,7 +113,8 @@ impl PeerStatus {
     pub const MOST_FAILED: usize = 8;
 }
 
-/// A head block for sync committee messages.
+/// The head block that a node has signed, or intends to sign, in its sync committee messages. Nodes exchange these so that they all sign
+/// the same head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncHead {
     /// The root of the head block that the sync committee messages sign.
@@ -121,8 +123,8 @@ pub struct SyncHead {
     pub slot: Option<Slot>,
 }
 
-/// The facts that decide which protocol the cluster uses, as seen by this node. The cluster uses Phalanx's own *fast protocol* unless a
-/// connected peer speaks only Charon's protocol. `old_peers` lists such peers.
+/// Lists the nodes that limit which protocol features the cluster can use, as seen by this node. A single connected peer that speaks only
+/// Charon's protocol turns off the consensus shortcuts of Phalanx's own *fast protocol*. `old_peers` lists such peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
     /// The connected peers that do not support Phalanx's own peer protocol. They speak only the protocol of Charon, Obol's distributed

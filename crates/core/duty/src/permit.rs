@@ -13,8 +13,8 @@ use crate::{Content, Duty, DutyKind, Reason, Signed};
 /// After the slashing DB has failed to write, how long to wait before asking it again for permission to sign.
 const RETRY_MS: i64 = 500;
 
-/// The state of the slashing ledger's permit to sign a duty's decided value. The ledger grants a permit only after it has recorded the
-/// messages on disk.
+/// Whether the slashing DB has given its permission (a permit) to sign the block or attestation data that the cluster agreed on. It does so
+/// only after it has recorded the messages on disk.
 #[derive(Debug)]
 pub(crate) enum PermitStatus {
     /// The duty is not slashable, so the node signs without asking the slashing ledger.

@@ -1,7 +1,7 @@
 //! Tracks the cluster's proposer preferences for upcoming proposals, and chooses the gas limit that this node puts in them (Gloas).
 //!
-//! The network accepts only the first proposer preferences for a proposal, and bids for the slot must follow them. So published proposer
-//! preferences stay in force, whatever has changed since.
+//! The network accepts only the first proposer preferences for a proposal, and builders' bids for the slot must follow them. So once
+//! published, they cannot be replaced, even if the fee recipient or gas limit is changed afterwards.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,8 @@ const MAX_BRANCHES: usize = 8;
 /// [`Preferred::forget_before`].
 #[derive(Clone, Debug, Default)]
 pub struct Preferred {
-    /// The published preferences of each slot, ordered by when they were last published.
+    /// The published proposer preferences for each proposal slot, each with the validator's public key. The most recently published entry
+    /// comes last, and publishing an entry again moves it to the end.
     published: BTreeMap<Slot, Vec<(GroupKey, SignedProposerPreferences)>>,
     of_peers: BTreeMap<Slot, BTreeMap<PeerIndex, ProposerPreferences>>,
 }
@@ -59,7 +60,8 @@ impl Preferred {
         self.published.get(&slot)?.last().map(|(_, one)| *one)
     }
 
-    /// Returns all published proposer preferences. To restore them in a new `Preferred`, pass them to `publish` in the returned order.
+    /// Returns all published proposer preferences. To restore them in a new instance of this type, pass them to `publish` in the returned
+    /// order, so that the same entry is still the latest for each slot.
     pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
         self.published.values().flatten()
     }
@@ -69,14 +71,11 @@ impl Preferred {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node should change the gas limit in its proposer preferences, so that the cluster can agree on one. A threshold of
-    /// nodes must sign the same limit.
-    ///
-    /// `wanted` has the limit from the network's `GAS_LIMIT_SCHEDULE`. Peers may ignore that schedule, or have a different one. The
-    /// fallback is the limit in the validator's builder registration, which all nodes know.
+    /// Whether this node should give up the gas limit in `wanted`, and sign proposer preferences with the limit from the validator's
+    /// builder registration instead. A threshold of nodes must sign the same limit, and all nodes know that one.
     ///
     /// True if no preferences are published yet, and any peer has signed preferences that differ from `wanted` only in the gas limit. It
-    /// does not matter how many peers have signed `wanted`, because their signatures may be invalid.
+    /// does not help that other peers have signed `wanted`, because their signatures may turn out to be invalid.
     ///
     /// Call this only after the peers have had time to sign. Otherwise the result depends only on the fastest peer.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {

@@ -10,10 +10,11 @@ use qbft::{PeerIndex, Time};
 
 use crate::{Duty, PeerStatus};
 
-/// The interval between a node's status messages.
+/// The interval between the heartbeats (`PeerStatus` messages) that a node sends to each peer.
 pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
 
-/// A peer is absent once it has sent no status for this long, which allows one status to be missing.
+/// A peer counts as absent once it has sent no heartbeat (`PeerStatus`) for this long. Heartbeats are sent every second, so one can be lost
+/// without effect.
 const SILENCE_MS: i64 = 2_500;
 
 /// The network round-trip time assumed for a peer until it has been measured. The timeout for a consensus round is three round trips plus
@@ -23,11 +24,10 @@ const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 /// Measured round-trip times are capped at this value.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// The limit above which network links count as slow. It is compared with this node's estimate of how long a consensus round can take:
-/// three round trips plus 100 ms. So it corresponds to a round trip of 800 ms.
+/// The network counts as slow if a consensus round is estimated to take longer than this. The estimate is three round trips plus 100 ms, so
+/// the limit corresponds to a round trip of 800 ms.
 ///
-/// The standard QBFT timer is separate from that estimate, and allows a fixed one second per round. On slower links, a leader's proposal no
-/// longer arrives in that time.
+/// On slower links, a leader's proposal no longer arrives within the fixed one second that the standard QBFT timer allows per round.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// A peer's round-trip time is the median of this many samples. This ignores an outlier, such as a status message that had to wait while a
@@ -177,7 +177,9 @@ impl Presence {
         ranked.into_iter().map(|(_, _, index)| index).collect()
     }
 
-    /// Returns the connected peers that are treated as speaking only Charon's protocol, and not the Phalanx-only fast protocol.
+    /// Returns the connected peers that have sent no Phalanx heartbeat (`PeerStatus`) on this connection. They are assumed to speak only
+    /// the protocol of Charon, Obol's distributed validator client, without Phalanx's extensions. A Phalanx peer that has just reconnected
+    /// gets a grace period.
     pub(crate) fn old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_old(now))
     }
@@ -235,19 +237,18 @@ impl Presence {
         self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
 
-    /// Returns the peers that report high network latency in their latest status message. Even with its fastest connections, such a peer
-    /// cannot finish a consensus round within QBFT's usual one second.
+    /// Returns the peers that report high network latency in their latest status message. Such a peer cannot finish a consensus round
+    /// within QBFT's usual one second, even if the quorum consists of its lowest-latency peers.
     pub(crate) fn with_slow_lines(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// Returns how long a round of consensus on a block may take before this node asks its peers to skip it.
+    /// Returns how many nanoseconds a round of consensus on a block may take before this node asks its peers to skip it.
     ///
-    /// Other duties wait only long enough for the fastest quorum of peers. With that timeout, a malicious peer in the quorum could withhold
-    /// its vote, make the round fail, and pick the block as the next leader. So for blocks, the timeout also leaves time for the slowest
-    /// peer's vote.
+    /// Unlike for other duties, this leaves time for the slowest peer's vote. The round can then succeed even if a faster peer withholds
+    /// its vote in order to become the next leader and pick the block.
     ///
-    /// A slow peer can raise the timeout to one second at most, because it could be slow on purpose.
+    /// The slowest peer can raise the timeout to one second at most, because it could be slow on purpose.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }

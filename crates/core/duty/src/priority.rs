@@ -13,7 +13,8 @@ pub const PROPOSALS: &str = "proposal";
 /// The entry that a node puts in its list of accepted block types (`PROPOSALS`) if it accepts blocks from external builders.
 pub const BUILDER: &str = "builder";
 
-/// Each of a peer's ranked lists, such as its supported versions, must have fewer entries than this.
+/// Each node sends its peers lists of the options that it supports, such as versions, in order of preference. Each list must have fewer
+/// entries than this.
 pub const MAX_PRIORITIES: usize = 1_000;
 /// The maximum number of ranked lists (*topics*) that one peer may send in Charon's priority protocol. Charon sends three: versions,
 /// protocols and block types.
@@ -32,7 +33,8 @@ pub struct PeerPriorities {
     pub topics: Vec<Topic>,
 }
 
-/// One named list of the options that a peer supports, such as its versions, in order of preference.
+/// One named list of what a peer supports, in order of preference: its versions, its protocols or its block types. The nodes exchange these
+/// lists to find the options that they have in common.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     /// What the peer is ranking, such as `version` for the software versions that it supports, or `protocol` for the protocols.
@@ -46,7 +48,7 @@ pub struct Topic {
 pub struct SignedPriorities {
     /// The peer's ranked lists, ID and duty, which `signature` covers.
     pub preferences: PeerPriorities,
-    /// The node's signature.
+    /// The signature over `preferences`, by the node that they describe.
     pub signature: Vec<u8>,
 }
 
@@ -89,11 +91,10 @@ impl CommonPriorities {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Verifies the consensus leader's result for the versions, protocols and block types that the nodes have in common.
+    /// Verifies the consensus leader's summary of which versions, protocols and block types the nodes have in common.
     ///
-    /// Each peer has ranked the ones that it supports (`self.reports`). This merges those rankings again, keeping the entries that at least
-    /// `minimum` peers list. Returns true if the outcome matches the leader's (`self.topics`, in any order), and all rankings were sent for
-    /// `duty`.
+    /// This recomputes the summary from the peers' own preference lists (`self.reports`), keeping the entries that at least `minimum` peers
+    /// list. Returns true if it matches the leader's (`self.topics`), and all the lists were sent for `duty`.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -113,15 +114,15 @@ impl CommonPriorities {
 pub struct Scored {
     /// What kind of option `priorities` ranks, such as `version` or `protocol`.
     pub topic: String,
-    /// The options, such as version or protocol names, with their scores, highest first. Each peer that lists an option adds
-    /// `MAX_PRIORITIES` to its score, minus the option's index in that peer's list.
+    /// The options, such as version or protocol names, with their scores, highest first. An option scores more the more peers list it, and
+    /// the earlier they list it. A peer's first choice gets `MAX_PRIORITIES` points, its second choice one point less, and so on.
     pub priorities: Vec<(String, i64)>,
 }
 
 /// Why the peers' ranked lists of versions, protocols and block types cannot be merged into one ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
-    /// There are no lists to merge, because no peer sent any.
+    /// No peer sent its lists of supported versions, protocols and block types, so there is nothing to merge.
     #[error("no peer sent preferences")]
     Empty,
     /// The peers' lists of supported options do not all belong to the same exchange: their `duty` fields differ.
@@ -134,7 +135,7 @@ pub enum PriorityError {
     /// on, such as the version or the protocol to use.
     #[error("a peer listed more than {MAX_TOPICS} topics")]
     TooManyTopics,
-    /// A peer sent two lists with the same name (topic), such as two lists of supported versions.
+    /// A peer ranked its supported options for the same topic twice. For example, it sent two lists of supported versions.
     #[error("a peer listed a topic twice")]
     DuplicateTopic,
     /// One of a peer's ranked lists contains the same option twice, such as the same version.

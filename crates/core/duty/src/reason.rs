@@ -17,13 +17,13 @@ pub enum Reason {
     Expired,
     /// The local beacon node did not return the data for the duty, such as attestation data or a block.
     BeaconNodeSilent,
-    /// Consensus reached no decision, because too few peers took part.
+    /// The duty could not be signed: too few peers took part in consensus to agree on its data.
     Undecided,
     /// Too few partial RANDAO reveals for a block.
     RandaoIncomplete,
     /// The slashing protection database (the ledger) refused to allow the signature.
     LedgerRefused,
-    /// The ledger could not write to disk.
+    /// The slashing protection database (the ledger) could not write to disk.
     LedgerUnavailable,
     /// The validator client never signed.
     ValidatorClientSilent,
@@ -51,8 +51,8 @@ pub enum Reason {
     WrongEpoch,
     /// The attestation's source or target checkpoint differs from the local beacon node's.
     CheckpointsDiffer,
-    /// The beacon nodes returned attestation data, but too few of them have agreed on its source and target checkpoints to satisfy this
-    /// node's settings.
+    /// The beacon nodes returned attestation data, but too few of them have confirmed its source and target checkpoints, as required by
+    /// settings such as `--beacon-node-quorum` and `--two-client-rule`.
     CheckpointsUnconfirmed,
     /// This node's beacon nodes contradict the source checkpoint that the cluster agreed on.
     ///
@@ -170,7 +170,7 @@ pub enum Step {
     Select,
     /// The step of a duty in which the node fetches the data to sign, such as a block, from its beacon node.
     Fetch,
-    /// The cluster agrees on the value.
+    /// The step of a duty in which the nodes reach consensus on the data to sign, such as a block.
     Agree,
     /// The step of a duty in which the slashing DB checks and records the agreed block or attestation, and so permits signing it.
     Permit,
@@ -183,7 +183,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// The name in logs and in the handbook.
+    /// Returns the label for this step in logs and in docs/operate/reasons.md, such as `fetch`.
     pub const fn name(self) -> &'static str {
         match self {
             Step::Schedule => "schedule",
@@ -364,8 +364,8 @@ impl Reason {
         )
     }
 
-    /// Whether peers had the time and opportunity to sign a duty that was missed for this reason. If not, no peer is blamed for a missing
-    /// signature.
+    /// Given that a duty was missed for the reason `self`, whether peers still had the time and opportunity to send their partial
+    /// signatures. If not, logs and metrics do not count a missing signature against the peer.
     pub const fn peers_could_sign(self) -> bool {
         !matches!(
             self,
@@ -393,8 +393,8 @@ impl Reason {
         self.entry_for(kind).cause
     }
 
-    /// Returns the second part of the operator-facing message from `text_for`: what to do about the failure. `None` if the message gives no
-    /// advice.
+    /// Returns the advice to the operator on what to do about this failure in a duty of this `kind`, or `None` if there is no advice.
+    /// `text_for` returns the cause and this advice together.
     pub const fn step_for(self, kind: DutyKind) -> Option<&'static str> {
         self.entry_for(kind).step
     }

@@ -1,6 +1,7 @@
 //! Operator-facing explanations of the slashing ledger's rejection codes.
 
-/// Every code of [`slashing::Rejection`], in declaration order, with a text that explains what happened and what to do.
+/// A (code, explanation) pair for each variant of [`slashing::Rejection`], in declaration order. The code is the variant's machine-readable
+/// name, such as `double_vote`. The explanation says what happened and what to do.
 pub const REJECTIONS: [(&str, &str); 18] = [
     (
         "unknown_validator",

@@ -27,7 +27,8 @@ use links::Links;
 use own_duplicates::{OwnDuplicates, REPORT_TIMEOUT_SLOTS};
 use trust::{Clearance, Trust};
 
-/// The highest source epoch, target epoch and block slot seen in one node's signatures, for each validator.
+/// The highest source epoch, target epoch and block slot that one node has signed, for each validator. This is usually as observed by
+/// another node, in the partial signatures that it received.
 pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 
 /// The highest source epoch, target epoch and block slot that each peer was seen to sign, for each validator.
@@ -41,8 +42,10 @@ pub struct PeerMemory {
     /// When this node began recording its peers' signatures. This tells a peer how far back it can rely on the record when it checks its
     /// own slashing DB. Downtime of up to one slot does not reset it.
     pub since: Time,
-    /// The time since which each peer's messages have arrived without a gap. Lists only the peers that were still in contact when this
-    /// record was saved.
+    /// For each peer, the time since which this node has been in continuous contact with it, and so has received all its signatures. A
+    /// short interruption does not count, because the peer resends its latest signatures.
+    ///
+    /// Lists only the peers that were still in contact when this `PeerMemory` was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
     /// When this record was saved to disk. It covers no signatures that peers sent after this time.
     pub until: Time,
@@ -51,7 +54,7 @@ pub struct PeerMemory {
 /// Identifies one process of a node, from its start to its end. The older of two processes sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
-    /// When the process started, by its own clock.
+    /// When the node process that this ID identifies started, by that process's own clock.
     pub began: Time,
     /// A value that is unique to this process.
     pub nonce: [u8; 16],
@@ -61,13 +64,15 @@ pub struct InstanceId {
 /// Sent to each peer twice a slot, to detect an outdated slashing DB or a node that was started twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatermarkQuery {
-    /// Identifies the sending process, so that the recipient can tell apart two processes that run as the same node.
+    /// Identifies the sending process. Two copies of a node that was started twice share the same node key, so the recipient needs this to
+    /// tell them apart.
     pub instance: InstanceId,
     /// The `at` timestamp of the last `WatermarkReply` that this process got from the peer, or `None` before the first reply. Echoing it
-    /// proves to the peer that this process was running when that reply was sent.
+    /// proves that this process was running when that reply was sent. That lets the peer tell a restart from two copies of the node running
+    /// at once.
     pub echo: Option<Time>,
-    /// Whether the reply should include the highest epochs and slot that the recipient has seen the sender sign. The sender checks its own
-    /// slashing ledger against them.
+    /// Whether the querying node wants to know the highest epochs and slot that it has been seen to sign. It compares them with its
+    /// slashing DB, to detect that the database is outdated.
     pub wants_watermarks: bool,
 }
 
@@ -79,14 +84,15 @@ pub struct WatermarkQuery {
 pub struct WatermarkReply {
     /// When the peer replied, by the peer's clock.
     ///
-    /// The querying process echoes this in its next query, which proves that it was running at that time. From such echoes, the peer learns
-    /// the period in which each process ran. If two periods overlap, the querying node is running twice.
+    /// The querying node sends this timestamp back in its next query, as proof that its process was running then. That lets the peer tell a
+    /// restart of the node from two copies running at the same time.
     pub at: Time,
     /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query set `wants_watermarks`.
     pub seen: Option<Watermarks>,
     /// The time since which the replying peer has been running and recording signatures. Older releases do not report it.
     pub since: Option<Time>,
-    /// The start of the replying peer's uninterrupted contact with the querying node. Older releases do not report this.
+    /// The time since which the replying peer has been in uninterrupted contact with the querying node. It may have missed that node's
+    /// signatures before then. Older releases do not report this.
     pub linked_since: Option<Time>,
     /// The ID of another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
     pub duplicate: Option<InstanceId>,
@@ -106,10 +112,12 @@ pub(crate) struct RollbackCheck {
     /// For each peer and validator, the highest epochs and slot that the peer was seen to sign. Only partial signatures that passed this
     /// node's checks count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
-    /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset it.
+    /// The time since which this node has been recording its peers' signatures. It tells peers how far back they can rely on the record
+    /// when they check their slashing DBs. Downtime of up to one slot does not reset it.
     recording_since: Time,
     links: Links,
-    /// The start time of each peer's current process, as reported by that process.
+    /// When each peer's current process started, taken from its latest `WatermarkQuery`. Older releases do not report since when they have
+    /// been recording signatures, so this time is used instead.
     peers_began: BTreeMap<PeerIndex, Time>,
     /// For each validator, the highest epochs and slot of the partial signatures that this process has sent to peers.
     sent: Watermarks,
@@ -119,15 +127,17 @@ pub(crate) struct RollbackCheck {
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// Which attestations and blocks this node was allowed to sign when that was last checked. Kept to detect a change, after which
-    /// held-back duties are retried.
+    /// The signing restrictions as of the last call to `poll_clearance_change`. They limit attestations and blocks while the slashing DB
+    /// might be outdated. Kept to detect a change, after which held-back duties are retried.
     previous_clearance: Clearance,
     /// Whether the latest attestation was held back because it could be a surround vote. Its source epoch was low enough to surround an
     /// earlier attestation that may be missing from the slashing DB. The risk ends once the chain justifies a later epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
-    /// The timestamp in each peer's latest `WatermarkReply`, by that peer's clock. This node's next `WatermarkQuery` echoes it, which
-    /// proves that this process was running at that time. The peer uses this to detect two processes of this node that run at once.
+    /// The timestamp in each peer's latest reply to this node's periodic `WatermarkQuery`, by that peer's clock.
+    ///
+    /// The next query sends it back, as proof that this process was running then. That lets the peer tell a restart of this node from two
+    /// copies running at the same time.
     reply_timestamps: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
@@ -156,10 +166,11 @@ impl RollbackCheck {
         }
     }
 
-    /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart.
+    /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart. Peers ask for these to check
+    /// that their slashing DBs are up to date.
     ///
-    /// If the node was down for at most `max_downtime_ns`, the peers resend the signatures that it missed, so the record still counts as
-    /// complete back to `memory.since`. After a longer downtime, it counts as complete only from the restart.
+    /// Peers also need to know since when this node has missed none of their signatures. That stays `memory.since` if the node was down for
+    /// at most `max_downtime_ns`, because they resend what it missed. After a longer downtime, it is the time of the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -214,7 +225,8 @@ impl RollbackCheck {
         raise(&mut self.sent, key, highest);
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node.
+    /// Stores a peer's claim: for each validator, the highest attestation epochs and block slot that the peer says it has seen this node
+    /// sign.
     ///
     /// `limit` is the highest epoch and slot that this node can have signed. A higher claim is false, and is capped at `limit` before it is
     /// stored. Returns true if the claim had to be capped.
@@ -228,8 +240,9 @@ impl RollbackCheck {
         self.trust.take_claims(peer, claimed, &self.sent, limit, now)
     }
 
-    /// Records a signature that peers have seen from this node but that was missing from its slashing DB. An earlier or duplicate process
-    /// must have made it with this node's key shares. `highest` holds the attestation's epochs or the block's slot.
+    /// Notes in memory that an earlier or duplicate process has signed with this node's key shares: peers have seen a signature that was
+    /// missing from the slashing DB. `highest` holds the attestation's epochs or the block's slot. From then on,
+    /// `conflicts_with_other_process` flags messages that could conflict with it.
     pub(crate) fn note_foreign(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.foreign, key, highest);
     }
@@ -304,10 +317,11 @@ impl RollbackCheck {
         self.reply_timestamps.insert(peer, at);
     }
 
-    /// Returns true if it is time to send the peers a `WatermarkQuery`, and then schedules the next one.
+    /// Returns true if it is time to ask the peers what they have seen this node sign (`WatermarkQuery`), and then schedules the next
+    /// query.
     ///
-    /// Queries go out twice a slot. They go out twelve times a slot while the check for an outdated slashing DB forbids all attestations
-    /// and blocks.
+    /// Queries go out twice a slot. They go out twelve times a slot while this node may sign no attestation or block, because it has not
+    /// yet ruled out that its slashing DB is outdated.
     pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -318,7 +332,8 @@ impl RollbackCheck {
         true
     }
 
-    /// Returns whether the set of messages that this node may sign has changed since the previous call.
+    /// Returns whether the limits on which attestations and blocks this node may sign (its `Clearance`) have changed since the previous
+    /// call. The limits apply while the slashing DB might be outdated, and change as peers report what they have seen this node sign.
     pub(crate) fn poll_clearance_change(&mut self) -> bool {
         let clearance = self.trust.clearance();
         let has_changed = clearance != self.previous_clearance;
@@ -368,13 +383,14 @@ impl RollbackCheck {
         if may_conflict_with_lost_signature { Some(Reason::LedgerUnwitnessed) } else { None }
     }
 
-    /// Returns the next time at which the check must run even if no input arrives.
+    /// Returns when the check for an outdated slashing DB must next run even if no input arrives, for example to query the peers.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Time {
         self.trust.deadline(now, window).map_or(self.query_at, |at| at.min(self.query_at))
     }
 }
 
-/// Raises the validator's watermark in `watermarks` to at least `highest`.
+/// Raises the highest signed source epoch, target epoch and block slot that `watermarks` holds for the validator to at least those in
+/// `highest`. None is ever lowered.
 fn raise(watermarks: &mut Watermarks, key: GroupKey, highest: Watermark) {
     let known = watermarks.entry(key).or_default();
     *known = known.raised_to(highest);

@@ -15,8 +15,8 @@ use self::retries::Retries;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
-/// The number of recent heads whose optimistic status is remembered. The engine reports a missed sync committee duty two slots after the
-/// duty's slot, and must then still know whether that slot's head was optimistic.
+/// For how many recent heads to remember whether they were optimistic (not yet verified by the execution client). An optimistic head can
+/// explain a missed sync committee duty, and such a miss is only reported two slots later.
 const REMEMBERED_HEADS: usize = 4;
 
 /// The duty kinds that the schedule starts automatically in their slot.
@@ -49,7 +49,8 @@ pub(crate) struct Schedule {
     /// The latest slot in which each kind of duty was started. Duties start in ascending slot order, so nothing is signed for an earlier
     /// slot after a later one.
     begun: BTreeMap<DutyKind, Slot>,
-    /// The cached next time at which a duty may start or a request for duties may be due. Cleared when the schedule changes.
+    /// The next time at which there may be work to do: starting a duty, or fetching duties from the beacon node. This is a cache, and is
+    /// cleared when the schedule changes.
     quiet_until: Option<Time>,
 }
 
@@ -92,10 +93,10 @@ impl Schedule {
         if slot == Slot(0) { &NO_MEMBERS } else { self.sync_committee(window, slot) }
     }
 
-    /// Returns the cluster's sync committee members that may sign in `slot`. Their messages go into the next slot's block, so the committee
-    /// is that of the next slot's epoch.
+    /// Returns the cluster's validators that may sign sync committee messages in `slot`. The messages go into the block of `slot + 1`, so
+    /// the sync committee of that later slot applies.
     ///
-    /// Unlike `sync_members`, this also returns members for slot 0, because Prysm signs the genesis block.
+    /// Unlike the `sync_members` method, this does not treat slot 0 as empty, because Prysm's validator client signs the genesis block.
     pub(crate) fn sync_committee(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         let epoch = window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
         self.epochs.get(&epoch).map_or(&NO_MEMBERS, |resolved| &resolved.sync_members)
@@ -125,7 +126,7 @@ impl Schedule {
         !self.validators.is_empty()
     }
 
-    /// Whether it is known which of the cluster's validators have the duty.
+    /// Whether the beacon node has reported which of the cluster's validators have `duty`. `window` is used only to find the duty's epoch.
     pub(crate) fn knows(&self, window: &Window, duty: Duty) -> bool {
         let reported = resolved_with(duty.kind);
         // The sync committee that signs in a slot is the one of the next slot.
@@ -209,7 +210,8 @@ impl Schedule {
         self.quiet_until = None;
     }
 
-    /// Whether a response repeats attester duties that the head has already shown to be outdated, as a stale cache does after a reorg.
+    /// Whether `duties`, a beacon node response, repeats attester duties from before a reorg, as a stale cache would. This is detected by
+    /// their dependent root, which a head event has already replaced with another.
     fn has_superseded_attesters(&self, window: &Window, duties: &EpochDuties) -> bool {
         let root = duties.attester_dependent_root;
         let is_repeated =
@@ -220,11 +222,11 @@ impl Schedule {
         is_repeated && self.head.is_some_and(contradicts)
     }
 
-    /// Handles a beacon node response that lacks some of the duties of `epoch`. Schedules a quick retry if they are needed in the current
-    /// slot. Otherwise they wait for the next periodic request for duties, which is made at most once a slot.
+    /// Schedules a quick retry after a beacon node has failed to return some kinds of duty for `epoch`, if they are already needed in the
+    /// current slot. Otherwise the next periodic request, made at most once a slot, fetches them.
     ///
-    /// Set `is_needed_ahead` if the missing duties are needed one slot before `epoch` starts. That applies to sync committee duties, and
-    /// from Gloas on to proposer duties, because proposer preferences are sent in advance.
+    /// Set `is_needed_ahead` if the missing duties are needed one slot before `epoch` starts. That applies to sync committee duties. From
+    /// Gloas on it also applies to proposer duties, because proposer preferences are sent in advance.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -280,12 +282,11 @@ impl Schedule {
         }
     }
 
-    /// Lets the epoch's duties be requested again at once, if its payload committees are still unknown and `head_slot` is later than the
-    /// previous head's slot.
+    /// When the head advances to `head_slot`, allows that epoch's duties to be requested again at once if its payload timeliness committees
+    /// are still unknown.
     ///
-    /// The payload committees of the first Gloas epoch are computed by the fork's state upgrade. So a beacon node may reject the request
-    /// until it has imported a Gloas block. Duties are normally requested only once a slot, which would be too late to attest to that
-    /// block's payload.
+    /// This matters in the first Gloas epoch. The fork's state upgrade computes those committees, so a beacon node may reject the request
+    /// until it has imported a Gloas block. The normal retry, once a slot, would come too late to attest to that block's payload.
     fn refetch_payload_committee(&mut self, window: &Window, head_slot: Slot) {
         let epoch = window.spec().epoch_of(head_slot);
         let Some(resolved) = self.epochs.get(&epoch) else { return };
@@ -296,14 +297,14 @@ impl Schedule {
     }
 
     /// Records whether the head block arrived on time, meaning that it was verified (not optimistic) before its slot's attestations were
-    /// due. Such a block gets those attestations, so this node normally rejects a proposed block that would orphan it.
+    /// due. That slot's attesters vote for a timely block, so this node normally rejects a proposed block that would orphan it.
     pub(crate) fn time_head(&mut self, window: &Window, now: Time) {
         let is_timely =
             |head: &Head| !head.is_optimistic && now < window.due(Duty::new(head.slot, DutyKind::Attester));
         self.timely = self.head.filter(is_timely).map(|head| head.root).or(self.timely);
     }
 
-    /// Whether the head arrived in time for the attestations of its slot.
+    /// Whether this node's current head block was received and verified before the attestations of that block's slot were due.
     pub(crate) fn is_head_timely(&self) -> bool {
         self.head.is_some_and(|head| Some(head.root) == self.timely)
     }
@@ -424,14 +425,16 @@ impl Schedule {
         self.epochs.get(&window.spec().epoch_of(slot)).is_some_and(|resolved| resolved.is_outdated)
     }
 
-    /// Whether the schedule has nothing to do at `now`: no duty can begin, and no request to the beacon node for duties is due. This only
-    /// reads a cached time, so it returns false after any change to the schedule, until `settle` recomputes that time.
+    /// Whether the schedule has nothing to do at `now`: no duty can begin, and no duties need fetching from the beacon node.
+    ///
+    /// This only compares `now` with the time of the next event, as cached by the `settle` method. Any change to the schedule clears that
+    /// cache, and the result is then false until `settle` runs again.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
         self.quiet_until.is_some_and(|until| now < until)
     }
 
-    /// Caches the next time at which a duty may start or a request for duties may be due, so that the schedule need not be checked until
-    /// then. Call this after starting every duty that can start now.
+    /// Caches the next time at which a duty may start, or duties may need fetching from the beacon node. The caller need not check the
+    /// schedule again until then. Call this after starting every duty that can start now.
     pub(crate) fn settle(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
         // Before genesis the schedule is never quiet, so that the first epoch's duties are requested once a slot.

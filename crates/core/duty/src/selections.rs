@@ -43,7 +43,8 @@ pub(crate) struct RequestItem {
 }
 
 impl SelectionRequest {
-    /// The partial proofs of the request, in the request's order.
+    /// Returns the partial selection proofs that the validator client has sent, in their original order. Each is signed with this node's
+    /// key share only.
     pub(crate) fn items(&self) -> Vec<RequestItem> {
         match self {
             SelectionRequest::Committee(items) => items.iter().map(committee_item).collect(),
@@ -61,7 +62,8 @@ impl SelectionRequest {
         }
     }
 
-    /// Returns the duty kind that the proofs are for, or `None` if the request only queries which validators aggregate.
+    /// Returns the aggregation duty for which the validator client wants the combined selection proofs. Returns `None` for `Aggregators`,
+    /// where the client gets no proofs back, only a yes or no on whether each validator is an aggregator.
     pub(crate) fn purpose(&self) -> Option<DutyKind> {
         match self {
             SelectionRequest::Committee(_) => Some(DutyKind::Aggregator),
@@ -123,7 +125,7 @@ impl Selections {
         self.release(|held| held.missing.is_empty())
     }
 
-    /// Removes and returns the requests that have reached their deadline.
+    /// Removes and returns the validator client's requests for selection proofs that have timed out by `now`.
     pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, SelectionRequest)> {
         self.release(|held| held.respond_by <= now)
     }

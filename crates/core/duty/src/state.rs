@@ -24,19 +24,23 @@ pub(crate) struct DutyState {
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
     /// A step that is scheduled for later, such as sending the payload envelope or refetching payload attestation data, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
-    /// For a block proposal: the full blocks behind the blinded ones that consensus runs on. Their payloads are needed for publication.
+    /// For a block proposal: the full blocks, including their execution payloads. Consensus runs on blinded versions of these blocks, but
+    /// publishing needs the payload.
     pub(crate) whole_blocks: WholeBlocks,
     /// For the duty to sign an execution payload envelope (Gloas): whether the cluster has agreed on the block, but its envelope has not
-    /// reached this node. Used to explain a miss, by which time the block's own state has been dropped.
+    /// reached this node. Used to explain a miss. It is stored here because the block proposal's `DutyState` is gone by the time the miss
+    /// is reported.
     pub(crate) lacks_envelope: bool,
     /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
-    /// Why this node held back signing, for example because its slashing DB might have been outdated. Set only if the hold ended after the
-    /// duty's slot, when the validator client had already stopped waiting. Used to explain the miss.
+    /// Why this node delayed signing, for example because its slashing DB might have been outdated. Set only if signing became possible too
+    /// late: the duty's slot was over, and the validator client had stopped waiting. Used to explain the miss.
     pub(crate) withheld_too_long: Option<Reason>,
-    /// Whether none of this node's beacon nodes was healthy when the cluster decided.
+    /// Whether all of this node's beacon nodes were unhealthy when the cluster reached consensus on what to sign for this duty. Used to
+    /// explain a missed attestation, and to skip fetching a block from peers that this node could not publish.
     pub(crate) is_decided_while_unhealthy: bool,
-    /// The validators (with subcommittee, if any) for which this node expects a signature to be published, and whether each one has been.
+    /// The validators that are expected to perform this duty, each mapped to whether its signature has been published. For sync committee
+    /// contributions, there is one entry per validator and subcommittee.
     expected: BTreeMap<Assignment, bool>,
     /// When each of the duty's steps finished. Used to explain a missed duty.
     pub(crate) times: Times,
@@ -86,14 +90,15 @@ pub(crate) enum Phase {
 /// A step of a duty that is scheduled for a later time. A duty has at most one such step at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlannedStep {
-    /// Requests the payload attestation data again, because the last response could still change: the payload or its blobs may yet arrive.
+    /// Requests the payload attestation data from the beacon node again. The beacon node had not yet seen the slot's block, payload or
+    /// blobs, and they may still arrive.
     FetchPayloadVote,
     /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
-    /// Sends the peers the payload envelope of the decided block, which this node built.
+    /// Sends the peers the execution payload envelope (Gloas) of the block that the cluster agreed on, which this node built.
     ///
     /// The envelope is normally sent as soon as this node's validator client has signed the block. This step is the fallback if the client
-    /// has not signed shortly after the decision. Peers' validator clients may need the envelope before they sign.
+    /// has not signed shortly after consensus. Peers' validator clients may need the envelope before they sign.
     SendEnvelope,
     /// Asks the peers for the full version of the blinded block that the cluster signed, so that this node can publish it. Does nothing if
     /// the block has appeared on chain.
@@ -156,15 +161,18 @@ impl DutyState {
         matches!(self.phase, Phase::DecidedWithoutValue { .. })
     }
 
-    /// Records that a signature is expected for the validator and subcommittee in `assignment`. Returns false if it was already expected.
+    /// Records that the validator in `assignment` is expected to perform this duty, so that a miss can be reported. For sync committee
+    /// contributions, `assignment` also names a subcommittee. Returns false if it was already recorded.
     pub(crate) fn expect(&mut self, assignment: Assignment) -> bool {
         let is_new = !self.expected.contains_key(&assignment);
         self.expected.entry(assignment).or_insert(false);
         is_new
     }
 
-    /// For a duty with a single validator, such as a proposal: replaces the validator that is expected to sign with `assignment`. Returns
-    /// false if no validator was expected, or if the expected one has already done the duty.
+    /// Makes the validator in `assignment` the one that is expected to perform a single-validator duty, such as a proposal. A reorg or a
+    /// lagging beacon node may have led this node to expect another.
+    ///
+    /// Returns false if no validator was expected, or if the expected one has already done the duty.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(previous) = self.expected.first_entry() else { return false };
         let is_done = *previous.get();
@@ -202,7 +210,8 @@ impl DutyState {
         self.late.range((assignment, PeerIndex(0))..=(assignment, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
-    /// Forgets which validators were expected to sign. Called once the duty's outcome has been reported.
+    /// Forgets which validators were expected to sign. Called once the duty's outcome has been reported, since nothing is left to report
+    /// for them.
     pub(crate) fn close(&mut self) {
         self.expected.clear();
     }

@@ -15,14 +15,14 @@ use crate::SyncHead;
 pub(crate) struct SyncHeads {
     /// The latest head that each node has announced, including this node.
     pub(crate) claims: BTreeMap<PeerIndex, SyncHead>,
-    /// The deadline until which this node waits for peers that have not yet said which head they would sign. Set on the validator client's
-    /// first request.
+    /// The deadline until which this node waits for peers that have not yet said which head they would sign. Set when the validator client
+    /// first requests the head block root for this slot's sync committee messages.
     pub(crate) wait_until: Option<Time>,
     /// The head block root that this node gave its validator client to sign in the slot's sync committee messages. `None` until one is
     /// chosen.
     pub(crate) chosen: Option<Root>,
-    /// Whether this node has announced the peers' head to its validator client, as a head event. It does so when the peers have the slot's
-    /// block and the local beacon node does not.
+    /// Whether this node has sent its validator client a head event for the slot's block, based only on the peers' reports of that block.
+    /// It does so when enough peers have the block and the local beacon node does not.
     pub(crate) is_passed_on: bool,
 }
 

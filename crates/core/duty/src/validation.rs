@@ -83,11 +83,15 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) own: Option<&'a AttestationData>,
     /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The root of the target checkpoint on the fork of the head block that the proposed attestation votes for. `None` if it is unknown, or
-    /// if that fork joins the local beacon node's canonical chain after the epoch's first slot, so that both have the same target.
+    /// The target checkpoint root that goes with the proposed attestation's head: the block at the epoch boundary in that head's chain.
+    ///
+    /// `None` if it is unknown. Also `None` if that chain and the local beacon node's share a block later than the epoch's first slot,
+    /// because the local beacon node's target then applies.
     pub(crate) checkpoint_of_head: Option<Root>,
     /// Whether to accept the consensus leader's attestation data even though its target checkpoint differs from the local beacon node's.
-    /// Can be true only if the leader's target block is, or was, the verified head of the local beacon nodes.
+    ///
+    /// Honest nodes can differ like this when the epoch's first block is late. So this can be true only if the leader's target block is, or
+    /// was, the local beacon nodes' head, with its payload verified.
     pub(crate) is_target_tolerated: bool,
     /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
     /// The leader may then leave out validators that are due to attest, and propose a head that the local beacon node does not know. An
@@ -121,8 +125,8 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
 /// Validates the proposed head vote, which may differ from the local beacon node's head. The block has to exist: otherwise the attestation
 /// is lost, and a validator attests only once an epoch.
 ///
-/// A block that the local beacon node has imported only optimistically is not accepted in any round. Otherwise the whole cluster would rely
-/// on one node's execution client to judge the block valid.
+/// A block that the local beacon node has imported only optimistically is not accepted, however many consensus rounds have passed.
+/// Otherwise the whole cluster would rely on the consensus leader's execution client to judge the block valid.
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_own = data.beacon_block_root == own.beacon_block_root && data.target == own.target;
     if is_own || data.beacon_block_root == data.target.root {
@@ -143,12 +147,14 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
     }
 }
 
-/// Validates `data.index`, which from Gloas on states whether the head block's payload was present.
+/// Validates `data.index` in the proposed attestation data. From Gloas on, it states whether the head block's payload was present. `own` is
+/// the attestation data from the local beacon node.
 ///
-/// If the head is from the attestation's own slot, its payload cannot be present yet, and the network rejects that claim.
+/// If the head is from the attestation's own slot, the index must not mark the payload as present. The network would reject such an
+/// attestation.
 ///
-/// If this node has the same head, the index must also match `own.index`. Honest nodes may disagree about an older head's payload, so this
-/// rule is dropped once consensus has stalled (`view.is_late`).
+/// If `own` has the same head, the two indices must also match. Honest nodes may disagree about an older head's payload, so this rule is
+/// dropped once consensus has stalled (`view.is_late`).
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {
@@ -203,7 +209,8 @@ fn check_membership(
     Ok(())
 }
 
-/// The local state against which proposed payload attestations are validated.
+/// The local state against which this node validates the payload attestations (Gloas) that the consensus leader proposes for the cluster to
+/// sign.
 pub(crate) struct PayloadVoteView<'a> {
     pub(crate) slot: Slot,
     /// The payload committee's members according to the local beacon node, or `None` if not known yet.

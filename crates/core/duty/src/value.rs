@@ -40,10 +40,10 @@ pub enum Content {
         /// The unsigned block.
         proposal: Arc<Proposal>,
     },
-    /// The committee's aggregate attestation for each of the cluster's validators that aggregates in the slot.
+    /// One aggregate attestation for each of the cluster's validators that is an aggregator in the slot.
     Aggregator(AggregateSet),
-    /// The contributions for each validator of the cluster that aggregates sync messages in the slot, by ascending
-    /// subcommittee.
+    /// The sync committee contributions for each of the cluster's validators that is a sync committee aggregator in the slot. Each
+    /// validator's list is sorted by subcommittee index.
     SyncContribution(ContributionSet),
     /// The payload attestation data for each validator of the cluster in the payload timeliness committee.
     PayloadAttestation(PayloadAttestationSet),
@@ -118,7 +118,7 @@ impl Content {
 /// Aggregates by aggregating validator. Cheap to clone.
 pub type AggregateSet = Arc<BTreeMap<GroupKey, Attestation>>;
 
-/// Contributions by aggregating validator, each validator's in ascending order of subcommittees. Cheap to clone.
+/// Sync committee contributions, keyed by the aggregating validator. Each list is sorted by subcommittee index. Cheap to clone.
 pub type ContributionSet = Arc<BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>;
 
 /// Payload attestation data by validator. Cheap to clone.
@@ -149,12 +149,14 @@ impl FromIterator<(GroupKey, AttesterDatum)> for AttesterSet {
     }
 }
 
-/// One validator's attestation data and committee position.
+/// The attestation data for one validator to sign, with its attester duty: which beacon committee it is in, and its index within that
+/// committee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterDatum {
     /// The data to sign.
     pub data: AttestationData,
-    /// The validator's position in the slot's committees. `pubkey` is the group key.
+    /// The validator's beacon committee, and its index within that committee. `duty.pubkey` is the validator's public key, not that of a
+    /// node's key share.
     pub duty: AttesterDuty,
 }
 

@@ -10,12 +10,12 @@ use crate::{DutyKind, Reason};
 
 /// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may.
 ///
-/// A doppelganger check waits for epochs without validator activity. Beacon nodes may count aggregates, sync committee duties and payload
-/// attestations as activity, so signing them could keep a check from ever ending. They are held back in two cases:
+/// Beacon nodes may count aggregates, sync committee duties and payload attestations as validator activity. Signing them could keep a
+/// doppelganger check from ever seeing a quiet epoch. So they are held back whenever such a check may be waiting:
 ///
-/// - This node is running a doppelganger check.
-/// - Signing is halted because a validator was slashed (`brake`). A peer restored from a backup may be running a check. It would normally
-///   finish on seeing the other nodes attest, but now has to wait for epochs without activity.
+/// - While this node runs its own check.
+/// - While signing is halted after a slashing (`brake`). With nobody attesting, a peer that was restored from a backup can finish its check
+///   only by seeing quiet epochs.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

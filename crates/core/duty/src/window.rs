@@ -48,7 +48,8 @@ impl Window {
         self.spec.slot_start_ns(Slot(self.spec.slots_per_epoch))
     }
 
-    /// When the duty is due; round deadlines are anchored here (docs/protocol/wire.md 3.2, 4.6).
+    /// Returns when the duty should be performed, such as the attestation time within the slot. The duty expires only later. Consensus
+    /// round timeouts are measured from this time (docs/protocol/wire.md 3.2, 4.6).
     pub(crate) fn due(&self, duty: Duty) -> Time {
         let offset = match duty.kind {
             DutyKind::Attester => self.spec.attestation_due_ns(duty.slot),

@@ -7,7 +7,7 @@ pub enum BackupNeed {
     NoBackup,
     /// A ceremony has created key shares that are not in any backup.
     NewShares,
-    /// The last backup contains a previous cluster lock.
+    /// The cluster lock has changed since the last backup, for example because validators were added.
     NewLock,
     /// The last backup was made by an older release, and becomes useless once the key shares change. Peers store an encrypted copy of a
     /// node's new key shares, but this backup lacks the key to decrypt that copy.

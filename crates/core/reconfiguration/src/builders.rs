@@ -42,7 +42,8 @@ impl BuilderReport {
 /// The builder configuration that each peer last reported.
 #[derive(Debug, Default)]
 pub struct PeerReports {
-    /// Each peer's builders. The value is `None` if the peer's release is too old to support lists of builders.
+    /// The latest block builder configuration that each peer has sent. The value is `None` if the peer's release is too old to support
+    /// builder lists.
     reports: BTreeMap<PeerIndex, Option<BuilderReport>>,
 }
 
@@ -64,8 +65,8 @@ impl PeerReports {
 
     /// Returns the peers whose builder configuration differs from `own`, this node's report.
     ///
-    /// A peer differs if its copy of the cluster's builder list has different builders, or if its proposers would authenticate to the
-    /// builders with different data (see `BuilderReport::data_hash`).
+    /// A peer differs if its copy of the cluster's builder list has different builders. It also differs if it has configured different
+    /// bytes for proposers to sign when they authenticate to a builder (see `BuilderReport::data_hash`).
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,

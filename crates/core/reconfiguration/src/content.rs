@@ -30,7 +30,8 @@ pub enum Content {
     },
     /// Signs and publishes voluntary exits.
     Exit {
-        /// The epoch in the exit messages. All operators must sign the same message.
+        /// The `VoluntaryExit::epoch` to sign: the earliest epoch in which the exits can be processed. It is fixed here because all
+        /// operators must sign the same message.
         epoch: Epoch,
         /// The validators to exit.
         validators: Vec<Exiting>,
@@ -48,10 +49,11 @@ pub enum Content {
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// Changes that need no key ceremony take effect once enough nodes have sent their partial signatures in a `Body::Signatures` message.
-    /// This change has nothing for validators to sign, so the nodes send that message with no signatures in it.
+    /// Validators have nothing to sign for this change. But like other changes without a key ceremony, it takes effect only once enough
+    /// nodes have sent a `Body::Signatures` message. So each node sends an empty one.
     Builders(BuilderList),
-    /// Adds validators.
+    /// Adds validators, whose keys a key ceremony generates. Each entry gives a number of new validators, with their fee recipient and
+    /// withdrawal address.
     Validators(Vec<NewValidators>),
     /// Resharing: new key shares for the same operators.
     NewShares,
@@ -66,10 +68,12 @@ pub enum Content {
     AddOperators(Vec<Newcomer>),
     /// Removes operators from the cluster. A key ceremony gives the remaining operators new key shares.
     RemoveOperators {
-        /// The departing operators' positions in the lock.
+        /// The departing operators' zero-based positions in the cluster lock.
         leaving: Vec<u8>,
-        /// The operators that leave the cluster but still take part in the ceremony. They are needed when the remaining operators hold too
-        /// few key shares.
+        /// The departing operators that still take part in the key ceremony, as zero-based positions in the cluster lock. Each must also be
+        /// in `leaving`.
+        ///
+        /// They are needed when the remaining operators hold too few key shares to create the new ones.
         helping: Vec<u8>,
         /// The new threshold. If `None`, the threshold is the quorum size for the remaining operators.
         threshold: Option<u8>,
@@ -92,9 +96,10 @@ pub struct FeeGroup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exiting {
-    /// The validator's position in the lock.
+    /// The validator's zero-based position in the cluster lock's list of validators.
     pub position: u32,
-    /// The validator's index on the chain, as the author states it. Each approving operator checks the index with its own beacon node.
+    /// The validator's index on the chain, as stated by the operator who suggested the exit. Each approving operator checks the index with
+    /// its own beacon node.
     pub index: ValidatorIndex,
 }
 
@@ -143,12 +148,12 @@ impl Newcomer {
     }
 }
 
-/// Who has to approve a change.
+/// The approvals that an operator's suggested cluster change, such as a new fee recipient, needs before it takes effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Needed {
     /// The operators who may approve the suggested cluster change. The change goes ahead once `count` of them have approved it.
     pub operators: BTreeSet<PeerIndex>,
-    /// How many of `operators` must approve.
+    /// How many of `operators` must approve the suggested cluster change.
     pub count: usize,
 }
 
@@ -161,11 +166,11 @@ impl Content {
         )
     }
 
-    /// For an exit or a fee change, returns the positions of the affected validators in the cluster lock. Returns an empty list for any
-    /// other change.
+    /// If this change exits validators, or sets their fee recipient or gas limit, returns those validators' positions in the cluster lock.
+    /// Returns an empty list for any other change.
     ///
-    /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the order of the returned
-    /// positions.
+    /// Each of these validators signs a voluntary exit, or a builder registration with the new settings. An operator sends its partial
+    /// signatures in the order of the returned positions.
     pub fn validator_positions(&self) -> Vec<u32> {
         match self {
             Content::Fees { groups, .. } => {
@@ -178,7 +183,8 @@ impl Content {
         }
     }
 
-    /// Returns the validator registrations to sign for a fee change.
+    /// Returns the validator registrations to sign if this change sets new fee recipients or gas limits. Returns an empty list for any
+    /// other change.
     pub fn registrations(&self, lock: &Lock) -> Vec<ValidatorRegistration> {
         let Content::Fees { timestamp, groups } = self else { return Vec::new() };
         let mut registrations = Vec::new();
@@ -197,7 +203,8 @@ impl Content {
         registrations
     }
 
-    /// Returns the exits that the nodes are to publish.
+    /// If `self` is `Exit`, returns the voluntary exits that the nodes are to publish, each with its validator's public key. Returns an
+    /// empty list for any other change, including `ExitFiles`, whose exits stay unpublished.
     pub fn exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
@@ -260,7 +267,7 @@ impl Content {
         }
     }
 
-    /// Returns the change that the key ceremony has to make, or `None` if no ceremony is needed.
+    /// Converts this cluster change into the input for a key ceremony. Returns `None` if the change needs no key ceremony.
     ///
     /// # Errors
     /// The change adds too many validators or operators, or a joining operator is invalid.
@@ -290,10 +297,11 @@ impl Content {
         }))
     }
 
-    /// Returns the cluster definition after the change, or `None` if the change keeps the lock.
+    /// Returns the cluster definition that results from applying this change to `lock`. Returns `None` if the change needs no new cluster
+    /// lock, as with a new fee recipient or an exit.
     ///
     /// # Errors
-    /// The change is impossible.
+    /// The change is invalid for this cluster, for example because it adds an operator who is already a member.
     pub fn new_definition(&self, lock: &Lock) -> Result<Option<Definition>, Rejection> {
         Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
@@ -405,7 +413,8 @@ fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Rejec
     Ok(())
 }
 
-/// Checks an encryption key's length and characters. Operators encrypt their partial exit signatures to this key.
+/// Checks the length and characters of the public key in `Content::ExitFiles`. The key belongs to the operator who requested the exit
+/// files, and the operators encrypt their partial exit signatures to it.
 fn check_encryption_key(key: &str) -> Result<(), Rejection> {
     if key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Err(impossible("its key for encrypting the signatures is invalid"));
@@ -445,7 +454,8 @@ fn too_many_or_empty_fee_groups() -> Rejection {
     ))
 }
 
-/// Checks the groups of new validators, and returns the addresses of each new validator.
+/// Expands `groups`, batches of new validators that share their addresses, into one fee recipient and withdrawal address per validator.
+/// Fails if a batch is empty, if there are too many validators, or if an address is zero.
 fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Rejection> {
     let count: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
     if count > NEW_VALIDATORS as u64 || groups.iter().any(|group| group.count == 0) {

@@ -22,7 +22,8 @@ pub enum State {
     Withdrawn,
     /// So many operators have declined the suggested cluster change that it can no longer get enough approvals.
     Declined,
-    /// Too many nodes failed to apply the change.
+    /// The suggested cluster change can no longer get enough operators to carry it out, because some nodes failed to apply it. Also the
+    /// state of a change that the operators have abandoned.
     Failed,
     /// The suggested cluster change was not completed before its expiry time.
     Expired,
@@ -45,20 +46,21 @@ pub struct Entry {
     /// For a change that replaces the cluster lock: how many operators must send matching `Body::Changed` messages to prove that the new
     /// lock exists.
     pub(crate) reports_needed: usize,
-    /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
+    /// Whether this node's operator approved the suggested cluster change on this machine. The operator's signed approval message is not
+    /// enough, because a node restored from a backup can get that message back from a peer.
     pub(crate) has_consent: bool,
     /// Whether this node has finished applying the suggested cluster change.
     pub(crate) is_finished: bool,
-    /// Whether this node has found that the change was superseded and can no longer take effect. For example, newer fee settings or a newer
-    /// builder list may already be in effect.
+    /// Whether this node has found that this suggested cluster change can no longer take effect, because another change has replaced it.
+    /// For example, a newer fee recipient or builder list may already be in effect.
     pub(crate) is_overtaken: bool,
-    /// Whether this node's operator has confirmed that the cluster abandoned the change. The change then counts as failed, even if other
-    /// operators report that they have its new lock.
+    /// Whether this node's operator has confirmed that the operators abandoned this suggested cluster change. It then counts as failed,
+    /// even if some operators report that its key ceremony produced a new cluster lock.
     pub(crate) is_void: bool,
 }
 
 impl Entry {
-    /// Returns the suggested change.
+    /// Returns the cluster change that an operator has asked the others to approve, such as a new fee recipient or an exit.
     pub fn content(&self) -> &Content {
         &self.suggestion.content
     }
@@ -85,14 +87,15 @@ impl Entry {
         &self.said(Kind::Approval) - &self.against()
     }
 
-    /// Returns the operators whose approval of this cluster change counts, but who have not yet approved it, declined it or reported a
-    /// failure to apply it.
+    /// Returns the operators who are entitled to approve this cluster change (`needed.operators`), but have not responded yet. A response
+    /// is an approval, a decline, or a report of failure to apply the change.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
         let responded = &self.approved() | &self.against();
         &self.needed.operators - &responded
     }
 
-    /// Whether this node's operator approved the suggested cluster change on this machine.
+    /// Whether this node's operator approved this cluster change locally. An approval message from the same operator does not count if it
+    /// only came back from a peer, as can happen after a restore from backup.
     pub fn has_consent(&self) -> bool {
         self.has_consent
     }
@@ -103,8 +106,8 @@ impl Entry {
         self.is_overtaken
     }
 
-    /// Returns the partial signatures that each operator has sent for this change's validator registrations or voluntary exits. They are
-    /// not verified.
+    /// Returns the partial signatures that each operator has sent for the validator registrations or voluntary exits that this entry
+    /// suggests. They are not verified.
     pub fn signatures(&self) -> impl Iterator<Item = (PeerIndex, &[SignatureBytes])> {
         self.of_kind(Kind::Signatures).filter_map(|(operator, body)| match body {
             Body::Signatures { signatures, .. } => Some((operator, signatures.as_slice())),
@@ -167,11 +170,12 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns whether enough operators have sent matching `Changed` messages, which say that they have the new cluster lock:
+    /// Returns whether this entry's cluster change is proven to have produced a new cluster lock. That takes `Body::Changed` messages from
+    /// `reports_needed` operators, all with the same expiry for the old key shares.
     ///
-    /// - `None`: too few have, or the cluster has abandoned the change.
-    /// - `Some(None)`: enough have, and the old key shares stay valid.
-    /// - `Some(Some(epoch))`: enough have, and the old key shares expire after `epoch`.
+    /// - `None`: there is no such proof, or the operators have abandoned the change.
+    /// - `Some(None)`: proven, and the old key shares stay valid.
+    /// - `Some(Some(epoch))`: proven, and the old key shares expire after `epoch`.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {
         if self.is_void {
             return None;

@@ -27,10 +27,12 @@ pub struct Query {
     /// without publishing them. Releases up to 0.3.0 discard these, so a peer sends them only if this flag is set.
     #[serde(default)]
     knows_exit_files: bool,
-    /// Whether the querying node understands suggested changes to the cluster's builder list. Releases up to 0.4.0 do not.
+    /// Whether the sender of this query understands `Content::Builders`, the cluster change that sets which block builders the cluster
+    /// uses. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The querying node's builder configuration. The peer uses it to update an outdated builder list, or to detect a mismatch.
+    /// The sender's block builder configuration. The receiver uses it to update its own builder list if it has missed a newer one, and to
+    /// detect that the two nodes are configured differently. `None` if the sender's release is too old to support builder lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builders: Option<BuilderReport>,
 }
@@ -55,10 +57,10 @@ impl Query {
         }
     }
 
-    /// Whether the node that sent `self` has a signed message about a cluster change, such as an approval, that the sender of `other` is
-    /// missing. Each query lists the messages that its sender has.
+    /// Whether `self` lists a message that `other` does not. Each query lists the signed messages about cluster changes, such as approvals,
+    /// that its sender already has. So true means that the sender of `other` is missing one.
     ///
-    /// Always false if the two queries are for different cluster locks.
+    /// Always false if the two senders use different cluster locks.
     pub fn has_more_than(&self, other: &Query) -> bool {
         if self.lock != other.lock {
             return false;

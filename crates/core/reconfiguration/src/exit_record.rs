@@ -10,20 +10,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Entry, Kind};
 
-/// Who holds signatures of voluntary exits: an operator, a file, or the cluster's other nodes.
+/// A party that may hold signatures of voluntary exits, and so may be able to exit the validators later. It is an operator, whoever has the
+/// exported files, or the cluster's other nodes.
+///
+/// One validator's exit signatures can have several holders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holder {
-    /// An operator who holds files with fully signed exits. An operator's position in the cluster can change, so the node's key identifies
-    /// the operator.
+    /// An operator who has files with fully signed voluntary exits. The operator is identified by their node's public key, because their
+    /// index in the cluster lock can change.
     Operator(NodePublicKey),
-    /// The partial exit signatures are in files that `phalanx exit sign` has written. This node does not know who has those files.
+    /// `phalanx exit sign` has written this node's partial signatures of voluntary exits to files. This node does not know who has those
+    /// files.
     File,
-    /// The cluster's other nodes hold partial signatures of the exits, which this node has sent them.
+    /// The cluster's other nodes, to which this node has sent its partial signatures of voluntary exits.
     Cluster,
 }
 
-/// Records who may hold partial or complete signatures of voluntary exits, and for which validators.
+/// Records who may have received partial or complete signatures of voluntary exits, and for which validators. Such signatures stay valid,
+/// so the recipients may be able to exit those validators later.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
@@ -63,7 +68,8 @@ impl ExitRecord {
         ExitRecord([(holder, validators)].into())
     }
 
-    /// Adds the entries of `other` to this record. Returns whether this record has grown.
+    /// Adds every holder and validator in `other` to this record of who may hold partial or complete exit signatures. Returns whether
+    /// anything was new.
     pub fn merge(&mut self, other: &ExitRecord) -> bool {
         let mut has_grown = false;
         for (holder, validators) in &other.0 {
@@ -93,10 +99,10 @@ impl ExitRecord {
         recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// Describes who holds exit signatures, in sentences such as "operator 1 has exit files of 3 validators". A validator is counted only
-    /// if `is_selected` returns true for it.
+    /// Describes who has partial or complete signatures of voluntary exits, in sentences such as "operator 1 holds exit files for 3
+    /// validators". An exit file contains a fully signed exit. A validator is counted only if `is_selected` returns true for it.
     ///
-    /// All departed operators share one sentence, so the number of sentences does not grow with each change of operators.
+    /// Operators who have left the cluster share one sentence, so the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
         // Group the holders by their sentence, which is the same for all departed operators. A sentence also includes a count of
         // validators. That count must not split a group, so it is 0 in the map's keys.
@@ -118,12 +124,13 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who may hold signatures of voluntary exits as a result of the suggested cluster change in `entry`, or `None` if there is
-    /// nobody to record.
+    /// Returns who may now hold signatures of voluntary exits because of the suggested cluster change in `entry`:
     ///
-    /// - If the change publishes the exits, this is the whole cluster, once this node has sent its partial signatures.
-    /// - If the change saves the exits as files, this is the operator who suggested it, once this node has sent its partial signatures. If
-    ///   a peer suggested it, that peer is also returned as soon as it can complete the exits without this node.
+    /// - The cluster, if the change publishes the exits and this node has sent its partial signatures.
+    /// - The operator who suggested the change, if it saves the exits as files and this node has sent its partial signatures.
+    /// - That same operator, if it is a peer and has enough signatures to complete the files without this node.
+    ///
+    /// Otherwise returns `None`.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);
@@ -152,7 +159,8 @@ impl Holder {
         Some(Holder::Operator(author.public_key))
     }
 
-    /// Returns a short name for this holder of exit signatures, for use in messages and in lists of exits.
+    /// Returns a short label for where signatures of voluntary exits have gone: an operator's name, "a former operator", "file" or
+    /// "cluster". Used in messages and in lists of exits.
     pub fn name(self, lock: &Lock) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {
@@ -164,8 +172,8 @@ impl Holder {
         }
     }
 
-    /// Returns a warning for the operator: where the exit signatures of `validator_count` validators are held, and how they could be used
-    /// to exit those validators.
+    /// Returns a warning for the operator that this holder has voluntary exit signatures for `validator_count` validators, and how they
+    /// could be used to exit those validators.
     fn sentence(self, lock: &Lock, validator_count: usize) -> String {
         let validators = count(validator_count, "validator");
         match self {

@@ -21,9 +21,10 @@ pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }
 
-/// Whether the operator has cancelled ("dropped") this exit, or all exits of the validator.
+/// Whether the operator has cancelled ("dropped") validator `key`'s voluntary exit whose `epoch` field is `epoch`, or all exits of that
+/// validator.
 ///
-/// Each cancellation is stored as a [`Dropped`] note. `is_stored` looks a note up in the node's storage.
+/// Each cancellation is stored as a [`Dropped`] record. `is_stored` returns whether the node's storage has a given record.
 pub fn is_dropped(key: GroupKey, epoch: Epoch, is_stored: impl Fn(&Dropped) -> bool) -> bool {
     let possible_notes = notes_against(key, epoch);
     possible_notes.iter().any(is_stored)

@@ -1,5 +1,5 @@
-//! The cluster settings currently in effect. Used to detect a suggested change that has been superseded, for example by a newer fee
-//! recipient.
+//! The cluster settings currently in effect. Used to detect that a cluster change which an operator has submitted for approval is obsolete,
+//! for example because a newer fee recipient is already set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +24,8 @@ pub struct InEffect {
 }
 
 impl InEffect {
-    /// Whether the cluster change that `content` suggests is obsolete. That is the case if newer registrations or a newer builder list are
-    /// already in effect, or if all the validators that it would exit are exiting or have exited.
+    /// Whether the suggested cluster change `content` is obsolete. That is the case if the validator registrations or builder list in
+    /// effect are newer than those in `content`. An exit is obsolete if all of its validators are exiting or have exited.
     pub(crate) fn overtakes(&self, content: &Content, lock: &Lock) -> bool {
         match content {
             Content::Fees { .. } => self.overtakes_registrations(&content.registrations(lock)),

@@ -41,43 +41,53 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The last epoch in which this node's key shares may sign, according to the operators' signed reports of a resharing. Remembered after
-    /// it is sent to the slashing DB, to avoid sending it again.
-    sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch from a recovery that was last sent to the slashing DB, kept to avoid sending it twice.
+    /// The last epoch in which this node's key shares may sign, as proven by enough operators' signed reports of a resharing. `None` if
+    /// there is no such proof.
     ///
-    /// A node that missed a resharing recovers the newer cluster lock from a backup or a peer. It then also learns this epoch, the last in
-    /// which its old key shares may sign.
+    /// The slashing DB has already been told to enforce this value. It is kept to avoid telling it again.
+    sent_proven_expiry: Option<Epoch>,
+    /// The last epoch in which this node's old key shares may sign, as learned by recovering a newer cluster lock from a backup or a peer.
+    /// `None` if there was no such recovery.
+    ///
+    /// The slashing DB has already been told to enforce this value. It is kept to avoid telling it again.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node first saw a new cluster lock that adds validators. Before it schedules a restart to load that lock, the
     /// node waits for its peers to finish the key ceremony. The timeout for that wait counts from this epoch.
     next_lock_found_in: Option<Epoch>,
-    /// When this node will restart to load a new cluster lock that adds validators, if that restart is scheduled.
+    /// The slot of this node's scheduled restart after validators were added, and how often it has been postponed. The restart loads the
+    /// new cluster lock, the file that lists the validators. `None` if no such restart is scheduled.
     turn: Option<Turn>,
-    /// The scheduled restart that turns this node's process sandbox off or back on, if any. The sandbox blocks access to the key shares, so
-    /// it must be off while the node runs a key ceremony or recovers newer shares.
+    /// The slot of the scheduled restart that turns this node's sandbox off or back on, and how often it has been postponed. `None` if no
+    /// such restart is scheduled.
+    ///
+    /// The sandbox keeps the networking code from reading the key shares. It must be off for a key ceremony, or to recover newer shares
+    /// after a restore from backup.
     restart: Option<Turn>,
-    /// For each peer with a different cluster lock, the slot in which the difference began. A lost connection does not reset the slot.
+    /// For each peer whose cluster lock differs from this node's, the slot in which the difference was first seen. Used to warn the
+    /// operator if the mismatch lasts too long. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
     /// The state of the brake, which halts signing after a slashing, as last sent to the engine.
     brake_sent_to_engine: StoredBrake,
-    /// Whether the engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks.
+    /// Whether the duty engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks because the cluster
+    /// may have replaced this node's key shares.
     is_engine_stopped: bool,
-    /// The set of peers last sent to the duty engine with [`Action::PassDoubtedPeers`], kept to detect changes.
+    /// The peers that may be switching to new key shares, as last sent to the duty engine with [`Action::PassDoubtedPeers`]. Kept to detect
+    /// changes.
     ///
-    /// These peers might be attesting with newer key shares. So after a restore from backup, their attestations are no evidence that this
-    /// node's restored shares are still current.
+    /// A node restored from a backup normally starts signing once enough peers attest with shares from its cluster lock. The duty engine
+    /// does not count these peers.
     doubted: BTreeSet<PeerIndex>,
 }
 
-/// A node's turn to restart. Nodes restart in different slots, so that the cluster keeps signing.
+/// A node's turn to restart, either to load a new cluster lock or to turn its sandbox off or on. Nodes restart in different slots, so that
+/// the cluster keeps signing.
 #[derive(Clone, Copy, Debug)]
 struct Turn {
     slot: Slot,
-    /// How many times the node has postponed its scheduled restart because the cluster could not sign without it.
+    /// How many times the node has postponed its planned restart, because too few peers were able to keep the cluster signing without it.
     postponements: usize,
-    /// How many times this node's scheduled restart has been moved to avoid a block proposal.
+    /// How many times the node has postponed its planned restart, so as not to be down during one of the cluster's block proposals.
     left_to_blocks: usize,
     /// Whether this node has already asked its peers if they are able to sign, to check that its restart will not halt the cluster. Reset
     /// whenever the restart moves to another slot.
@@ -106,8 +116,8 @@ impl Lifecycle {
         }
     }
 
-    /// Checks the state of the node's cluster lock and key shares. Returns the actions that are due, such as switching to a new lock, and
-    /// the status to show the operator. Actions that restrict signing come first.
+    /// Checks the state of the node's cluster lock and key shares. Returns the status to show the operator, and the actions that the caller
+    /// must now execute, such as restarting with a new cluster lock. Actions that restrict signing come first.
     pub fn step(&mut self, facts: &Facts<'_>) -> Step {
         let mut step = Step::default();
         self.expire_replaced_shares(facts, &mut step);
@@ -136,8 +146,12 @@ impl Lifecycle {
     /// Tells the slashing DB to refuse blocks and attestations once new key shares have taken over from this node's. Otherwise old and new
     /// shares could both sign in one epoch.
     ///
-    /// The old shares' last valid epoch has two possible sources: the operators' signed reports of a resharing, or a newer cluster lock
-    /// recovered from a backup or a peer. The slashing DB is updated only when a source gives a new value.
+    /// The node can learn the old shares' last valid epoch in two ways:
+    ///
+    /// - From the operators' signed reports of a resharing.
+    /// - With a newer cluster lock that it has recovered from a backup or a peer.
+    ///
+    /// The epoch is sent to the slashing DB when it is first learned, and again only if it changes.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.proofs.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -163,10 +177,10 @@ impl Lifecycle {
         self.sent_recovered_expiry = recovered_expiry;
     }
 
-    /// Synchronises the brake's state between the engine and the disk. The *brake* halts signing after a slashing.
+    /// Keeps the *brake*, which halts signing after a validator is slashed, in sync between the duty engine and the disk.
     ///
-    /// A restart must not release the brake, so the disk stores each slashed validator that the engine finds. Whenever the state on disk
-    /// changes, the engine receives the new state.
+    /// A restart must not resume signing, so each slashed validator that the duty engine finds is written to disk. Whenever the state on
+    /// disk changes, it is sent to the duty engine.
     fn sync_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
         let are_all_stored = stored.is_some_and(|stored| facts.slashed.is_subset(&stored.slashed));
@@ -204,8 +218,8 @@ impl Lifecycle {
         }
     }
 
-    /// Compares each peer's lock with this node's lock. A brief mismatch is normal while the nodes restart with a new lock. If the mismatch
-    /// lasts, the peer is listed in `findings.other_locks`.
+    /// Compares each peer's cluster lock with this node's. A brief mismatch is normal while the nodes restart with a new cluster lock. If
+    /// the mismatch lasts, the peer is listed in `step.findings.other_locks`.
     fn compare_locks(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let current_slot = self.spec.slot_at_ns(facts.now.0);
         let me = self.me;
@@ -257,13 +271,11 @@ impl Lifecycle {
         }
     }
 
-    /// Tells the duty engine which peers to *doubt* after a restore from backup. Peers' attestations normally show that the restored key
-    /// shares are still in use, but those of doubted peers are ignored.
+    /// After a restore from backup, tells the duty engine which peers' attestations to ignore (*doubt*) when it checks that the restored
+    /// key shares are still in use.
     ///
-    /// A peer is doubted if it may have moved to newer shares: it reports that a resharing has given its shares an expiry epoch, or it has
-    /// not reported its cluster lock.
-    ///
-    /// No peer is doubted if this node's slashing DB already enforces an expiry epoch for the restored shares.
+    /// A peer is doubted if it reports that a resharing has set a last epoch for its shares, or has not reported its cluster lock. This
+    /// node could otherwise keep signing past that epoch. So no peer is doubted if this node's slashing DB already enforces a last epoch.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -283,7 +295,8 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore, determines whether the cluster still uses the restored key shares.
+    /// If this node was restored from a backup, determines whether the cluster still uses the restored key shares. Stores the result in
+    /// `step.findings.restored` and `step.doubts_shares`.
     fn assess_restored_shares(&self, facts: &Facts<'_>, step: &mut Step) {
         if !self.is_restored {
             return;
@@ -324,8 +337,8 @@ impl Lifecycle {
 
     /// Restarts the node with `next`, the new cluster lock from a cluster change, once that lock is verified and the time has come.
     ///
-    /// A lock with new key shares is due when the old shares' last epoch ends. For a lock that only adds validators, the nodes normally
-    /// take turns to restart.
+    /// If `next` has new key shares, the node restarts at the end of the last epoch in which the old shares may sign. If it only adds
+    /// validators, the nodes normally restart one at a time, so that the cluster keeps signing.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
         if !next.is_verified {
             step.actions.push(Action::VerifyNext);
@@ -406,8 +419,8 @@ impl Lifecycle {
         is_due
     }
 
-    /// Restarts the node if it has to enter or leave its sandbox. Inside the sandbox, the networking code cannot read the key shares. A
-    /// ceremony or a recovery needs them, so the node has to leave the sandbox for those.
+    /// Restarts the node if it has to turn its sandbox off or back on. The sandbox keeps the networking code from reading the key shares.
+    /// It must be off for a key ceremony, or to recover newer shares after a restore from backup.
     ///
     /// The nodes restart in different slots, so that the others keep signing. A node postpones its restart while too few peers can sign.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
@@ -524,11 +537,11 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the hash of the peer's set of key shares, if that set differs from the one in this node's cluster lock.
+/// Returns a hash that identifies the set of key shares that the peer uses, if it is not the set in this node's cluster lock.
 ///
-/// After a resharing with `phalanx edit`, the peer's operator may keep the old node running and start a second one with the new shares. If
-/// this node took part in that resharing, it expects the second node and ignores it. If this node missed the resharing, the second node's
-/// hash (`peer.second_shares`) is returned.
+/// After a resharing with `phalanx edit`, an operator may run two nodes, one with the old shares and one with the new. The new set
+/// (`peer.second_shares`) is returned only if this node missed that resharing. If it took part, the second node is expected, and is
+/// ignored.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -540,15 +553,15 @@ fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if have_we_missed_change { peer.second_shares } else { None }
 }
 
-/// Whether the cluster lock that the node is due to switch to cannot be read. True if the marker files in the data directory say that such
-/// a lock exists, but it was not loaded.
+/// Whether the data directory shows that a new cluster lock is waiting to replace the current one, but the new lock could not be read.
 fn is_next_lock_unreadable(disk: &Disk) -> bool {
     let expects_next_lock =
         matches!(disk.node_state.phase, Phase::NextLock | Phase::RecoveredLock | Phase::Switching);
     expects_next_lock && disk.next.is_none()
 }
 
-/// Returns the epoch after which the next key shares take over. Returns `None` if the node has no next key shares.
+/// If a resharing has given this node new key shares that are not in use yet, returns the epoch after which they replace the current ones.
+/// Returns `None` otherwise.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
         // The next lock cannot be read, so take the old shares' last epoch from the operators' reports (`proofs`). If the reports give no
@@ -560,7 +573,7 @@ fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
 
 /// Returns whether the deadline has been reached.
 ///
-/// Sets `step.wake` to the deadline if that is still ahead, and to `None` otherwise.
+/// If it has not, asks the caller to run `Lifecycle::step` again at the deadline, by setting `step.wake`. Otherwise clears `step.wake`.
 fn poll_deadline(deadline_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {
     let deadline = Time(deadline_ns);
     if deadline > facts.now {

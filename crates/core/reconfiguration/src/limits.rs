@@ -9,11 +9,13 @@ pub const LIFETIME_S: u64 = 30 * 86_400;
 /// How far in the future a suggested change may be dated, in seconds. This allows for its author's clock being ahead.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
+/// How many seconds an operator's suggested cluster change is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The maximum number of suggested changes that a node keeps per author. A completed, declined or otherwise closed one counts until a
-/// day after it expires. The node cannot drop it before it expires, because someone could then replay it.
+/// The maximum number of cluster changes suggested by one operator that a node keeps.
+///
+/// A change that is no longer pending, for example because it was completed or declined, still counts until a day after it expires. The
+/// node cannot drop it before it expires, because someone could then replay it.
 pub const PER_AUTHOR: usize = 32;
 
 /// The maximum number of validators in one operator's request to exit validators, or to change their fee recipient or gas limit.
@@ -34,7 +36,8 @@ pub const ADDRESSES: usize = 8;
 /// The maximum length of a joining operator's network address, in characters.
 pub const ADDRESS_CHARACTERS: usize = 200;
 
-/// The maximum length of the public key to which exit signatures are encrypted.
+/// The maximum length, in characters, of the encryption key in an operator's request for exit files. Partial exit signatures are encrypted
+/// to this key, so that only that operator can combine them.
 pub const RECIPIENT_CHARACTERS: usize = 2_048;
 
 /// The maximum size of one signed message, in bytes. The signatures of [`VALIDATORS`] validators take about half of this.
@@ -44,8 +47,8 @@ pub const MESSAGE_BYTES: usize = 4 << 20;
 /// missing.
 pub const RESPONSE_MESSAGES: usize = 64;
 
-/// The maximum size of one response to a peer, in bytes.
+/// The maximum size in bytes of one response to a peer that asks for the messages about cluster changes that it is missing.
 pub const MAX_RESPONSE_BYTES: usize = 2 * MESSAGE_BYTES;
 
-/// The maximum size of one query to a peer, in bytes.
+/// The maximum size in bytes of one query in which a node asks a peer for the messages about cluster changes that it is missing.
 pub const QUERY_BYTES: usize = 1 << 20;

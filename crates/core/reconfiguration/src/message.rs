@@ -1,5 +1,5 @@
-//! The messages in which operators suggest, approve and report on a change. Each is signed by its operator's node, so any peer can forward
-//! it.
+//! The messages in which operators suggest, approve and report on a change to the cluster, such as a new fee recipient or operator. Each is
+//! signed by its operator's node, so any peer can forward it.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
 
-/// The domain separator for message signatures.
+/// The domain separator for the signature on a `SignedMessage`, an operator's message about a cluster change.
 const DOMAIN: &[u8] = b"phalanx change statement 1";
 
 /// Identifies a cluster change that an operator has suggested. The hash covers the change, its author, its creation and expiry times, and
@@ -105,7 +105,7 @@ pub struct SignedMessage {
     pub lock: Root,
     /// The signing operator's position in the lock.
     pub operator: u8,
-    /// The message's content.
+    /// What the operator says, for example that they suggest, approve or decline a cluster change.
     pub body: Body,
     #[serde(with = "const_hex::serde")]
     signature: Vec<u8>,

@@ -8,7 +8,8 @@ use qbft::Time;
 /// A crash or an operator can leave any combination of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Markers {
-    /// `left-cluster`: the operator has left a cluster, and this is the hash of that cluster's lock.
+    /// The content of the marker file `left-cluster`: the cluster lock hash of a cluster that this operator has left. `None` if the file
+    /// does not exist.
     pub left: Option<Root>,
     /// The content of `first-epoch.json`, which exists from a resharing until the node starts using the new key shares. Holds the hash of
     /// the new cluster lock, and the last epoch in which the old shares may sign. The new shares may sign from the following epoch.
@@ -42,8 +43,10 @@ pub struct Markers {
 pub struct NodeState {
     /// Whether the slashing DB may lack past signatures, and why: it was restored from a backup, or this node took over from a Charon node.
     pub history: History,
-    /// Why a doppelganger check is under way, or `None` if none is. After a restore from backup this is [`Wait::RestoredShares`]: the key
-    /// shares may be outdated. Otherwise it is [`Wait::OtherClient`]: another validator client may still be signing.
+    /// Why a doppelganger check is under way, or `None` if none is.
+    ///
+    /// After a restore from backup this is [`Wait::RestoredShares`]: the cluster may have replaced the restored key shares, and be signing
+    /// with newer ones. Otherwise it is [`Wait::OtherClient`]: another validator client may still be signing.
     pub wait: Option<Wait>,
     /// How far this node has got with a change that replaces the cluster lock, such as adding validators or replacing an operator.
     pub phase: Phase,
@@ -62,27 +65,28 @@ pub enum History {
     /// slashing DB.
     AfterCharon,
     /// The slashing DB comes from a backup, so it lacks everything signed since. If the key shares were replaced after the backup, the DB
-    /// also lacks the epoch at which they expire.
+    /// also does not know the epoch after which the old shares must stop signing.
     ///
-    /// If the conditions for [`History::AfterCharon`] hold as well, the state is still `Restored`.
+    /// If the node was both restored and migrated from Obol's Charon client, this variant takes precedence over [`History::AfterCharon`].
     Restored,
 }
 
 /// Why a node waits for the doppelganger check before it signs. Each variant is a danger that the check has to rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Another validator client might still be signing with the full, unsplit validator keys.
+    /// The node waits for the doppelganger check to show that no other validator client is still signing with the full, unsplit validator
+    /// keys.
     OtherClient,
     /// The node was restored from a backup, and waits for evidence that the cluster has not replaced the restored key shares since.
     RestoredShares,
 }
 
-/// The progress of a cluster change on this node.
+/// How far this node has got with a change that replaces the cluster lock, such as adding validators or replacing an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// No change to the cluster lock is under way.
     Settled,
-    /// The ceremony has started, and has no result yet.
+    /// The key ceremony for a cluster change has started, but has not produced the new cluster lock yet.
     InCeremony,
     /// A key ceremony on this machine has produced a new cluster lock, and the node has yet to restart with it. The new key shares have
     /// signed nothing yet.
@@ -101,10 +105,10 @@ pub enum Watch {
     Skipped,
     /// No doppelganger check is needed, because only the cluster itself has signed with the validators' keys.
     Needless,
-    /// A doppelganger check was started in an earlier run, and continues in this one.
+    /// A doppelganger check was still unfinished when the node last stopped, so it goes on after this start.
     GoesOn,
-    /// A doppelganger check begins if two conditions hold: this is the first start, and the key shares were made by splitting existing
-    /// validator keys.
+    /// A doppelganger check begins if this is the node's first start, and its key shares were made by splitting existing validator keys.
+    /// Another validator client could still be signing with those full keys.
     IfKeysWereSplit,
 }
 
@@ -117,8 +121,8 @@ pub struct UnusedShares {
 }
 
 impl UnusedShares {
-    /// Describes new key shares that may first sign in the epoch after `last_old_epoch`, the last epoch of the shares that they replace.
-    /// Only that first epoch is stored, not the shares. Returns `None` if it would overflow.
+    /// Creates the record for new key shares whose predecessors may sign through `last_old_epoch`. Its `first_epoch` is `last_old_epoch +
+    /// 1`. Returns `None` if that would overflow.
     pub fn after(last_old_epoch: Epoch) -> Option<UnusedShares> {
         Some(UnusedShares { first_epoch: Epoch(last_old_epoch.0.checked_add(1)?) })
     }

@@ -23,11 +23,15 @@ use crate::replacement::{ReplacementProofs, reports_needed};
 /// The cluster changes that operators have suggested under one cluster lock, with the operators' signed messages about them. All times are
 /// Unix seconds.
 ///
-/// A method that signs a message also adds it to the pool. The caller must store the message before any peer gets it.
+/// A method that signs a message also adds it to the pool. The caller must write that message to disk before sending it to any peer.
 ///
-/// Messages must be added in this order: the suggested change, then the operators' approvals, then the validators' partial signatures that
-/// carry it out. [`Kind`] sorts in that order. So after a restart, the caller sorts the stored messages by kind, and passes them to a new
-/// pool.
+/// The messages about a change must be added in this order:
+///
+/// 1. The message that suggests the change.
+/// 2. The operators' approvals.
+/// 3. The partial signatures that carry it out.
+///
+/// To rebuild the pool after a restart, sort the stored messages by [`Kind`], which gives this order, and add them to a new pool.
 #[derive(Clone)]
 pub struct SuggestionPool {
     lock: Arc<Lock>,
@@ -38,15 +42,15 @@ pub struct SuggestionPool {
     /// The ID of the suggested cluster change for which this node has begun a key ceremony.
     ceremony: Option<Id>,
     /// The IDs of the suggested cluster changes that the operators have abandoned. These count as failed, even if some operators report
-    /// them as completed.
+    /// them as completed. A node may have finished the key ceremony and sent its report before the change was abandoned.
     void: BTreeSet<Id>,
 }
 
 impl SuggestionPool {
-    /// Creates an empty pool for the node with this key.
+    /// Creates an empty pool of suggested cluster changes, for the node whose identity key is `key`.
     ///
     /// # Errors
-    /// The key does not belong to any operator of the lock.
+    /// The key does not belong to any operator in the cluster lock.
     pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<SuggestionPool, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         let me = PeerIndex(lock.share_index(&key.public_key())?.number() - 1);
@@ -79,7 +83,7 @@ impl SuggestionPool {
         })
     }
 
-    /// Returns the cluster lock.
+    /// Returns the cluster lock that all suggested changes in this pool apply to.
     pub fn lock(&self) -> &Arc<Lock> {
         &self.lock
     }
@@ -98,9 +102,8 @@ impl SuggestionPool {
 
     /// Returns the messages in which operators report that a cluster change has produced a new cluster lock (`Kind::Changed`).
     ///
-    /// They are grouped by change, with the most widely reported change last. They are meant for [`ReplacementProofs`], which collects
-    /// proof that a cluster lock was replaced and keeps only each operator's last report. So if an operator has reported several changes,
-    /// the most widely reported one is kept.
+    /// The messages about the change with the most reports come last. The order matters because the consumer, [`ReplacementProofs`], lets
+    /// an operator's later message overwrite an earlier one.
     pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -142,14 +145,14 @@ impl SuggestionPool {
         self.entries().into_iter().rfind(is_repeated)
     }
 
-    /// Whether suggesting the cluster change in `entry` again would be redundant. True if it has produced a new cluster lock, or if it is
-    /// pending and this operator has not declined it.
+    /// Whether the suggested cluster change in `entry` still stands, so that there is no need to suggest it again:
     ///
-    /// Once this node has sent its partial signatures, the operator can no longer decline a pending change to start over. From then on, the
-    /// result is false wherever a new attempt may be needed:
+    /// - A completed change stands if it produced a new cluster lock.
+    /// - A pending change that this node has not signed stands unless this operator has declined it.
+    /// - A pending change that this node has signed stands unless any operator has declined it or reported a failure. But it never stands
+    ///   if it publishes voluntary exits, which this operator may have deleted since and need to sign again.
     ///
-    /// - An operator has declined the change or reported a failure.
-    /// - The change publishes voluntary exits. This operator may have deleted the pending exits from its node, and need to sign them again.
+    /// No other change stands.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -164,7 +167,7 @@ impl SuggestionPool {
         }
     }
 
-    /// Whether this node's operator still has to approve or decline the suggestion.
+    /// Whether this node's operator still has to approve or decline the suggested cluster change in `entry`.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
         let accepts_responses = matches!(entry.state(now), State::Open | State::Agreed);
         let is_requested = entry.needed.operators.contains(&self.me);
@@ -221,10 +224,11 @@ impl SuggestionPool {
         self.sign_and_add(Body::Suggestion(Suggestion { created: now, expires, content }), now)
     }
 
-    /// Checks that this node's operator may approve a suggestion now.
+    /// Checks that this node's operator may now approve the suggested cluster change `id`.
     ///
     /// # Errors
-    /// The suggestion is closed, or does not need this operator. Also fails if the operator has already approved a conflicting suggestion.
+    /// The change is unknown or no longer pending, or this operator is not among those entitled to approve it. Also fails if the operator
+    /// has declined it, or has already approved a conflicting change.
     pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         if !entry.needed.operators.contains(&self.me) {
@@ -287,7 +291,7 @@ impl SuggestionPool {
         }
     }
 
-    /// Signs an approval of the suggestion. Call this only after the operator has approved on this machine.
+    /// Signs an approval of the suggested cluster change `id`. Call this only after the operator has approved on this machine.
     ///
     /// # Errors
     /// As [`SuggestionPool::check_approval`].
@@ -378,7 +382,7 @@ impl SuggestionPool {
         self.sign_and_add(Body::Changed { id, last_epoch }, now)
     }
 
-    /// Records that this node has applied the suggested change.
+    /// Records that this node has finished applying the cluster change `id`, such as a new fee recipient or an exit.
     pub fn finish(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
@@ -427,10 +431,11 @@ impl SuggestionPool {
         self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
     }
 
-    /// Records that this node has started the key ceremony for the suggested cluster change `id`. The ID stays set until the ceremony fails
-    /// or the node uses the new cluster lock.
+    /// Records that this node has started the key ceremony for the suggested cluster change `id`, or with `None`, that it is in no
+    /// ceremony. The ID stays set until the ceremony fails or the node uses the new cluster lock.
     ///
-    /// After a restart, call this before adding the messages saved on disk. Otherwise the pool may reject that change as too old.
+    /// After a restart, call this before adding the messages saved on disk. The change may have expired in the meantime, and the pool could
+    /// otherwise reject it for that reason.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }

@@ -19,7 +19,8 @@ pub enum Rejection {
     TooMany,
     /// The message refers to a suggested cluster change that this node does not know.
     Unknown,
-    /// The change does not need this operator's approval.
+    /// The operator has no say in this cluster change, so their approval or other response is not accepted. For example, a departing
+    /// operator who takes no part in the key ceremony cannot approve it, and can decline it only if they suggested it.
     NotRequired,
     /// The message makes no sense for the suggested change that it refers to. For example, it has the wrong number of signatures, or
     /// reports a new lock before the change has enough approvals.
@@ -29,8 +30,8 @@ pub enum Rejection {
     Closed,
     /// The operator has already approved another cluster change that conflicts with this one. The field is the other change's short ID.
     Conflict(String),
-    /// The operator can no longer decline the cluster change. This node has already sent its partial signatures for the change's
-    /// registrations or exits, or has finished applying the change. Neither can be undone.
+    /// The operator can no longer decline the cluster change. This node has finished applying it, or has already sent the partial
+    /// signatures that carry it out, such as those of voluntary exits. Neither can be undone.
     TooLate,
 }
 

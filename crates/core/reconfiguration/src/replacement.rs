@@ -1,7 +1,7 @@
 //! Proofs that a cluster lock was replaced (docs/protocol/recovery.md).
 //!
-//! A newer lock alone does not prove that it replaced this lock, or from which epoch. So each operator of the old lock signs a *report* of
-//! the change. Among any f + 1 operators, at least one is honest. So matching reports from f + 1 operators are a proof.
+//! A newer lock alone does not prove that it replaced the old one, or from which epoch. So each operator of the old lock signs a *report*
+//! of the change. If at most f operators are faulty, any f + 1 include an honest one. So matching reports from f + 1 operators are a proof.
 //!
 //! The old lock is enough to verify the reports. So any node can forward them at any later time.
 
@@ -36,7 +36,8 @@ const MAX_REPORTS_PER_MESSAGE: usize = 512;
 /// proof when it dials one of its previous peers.
 const VISIT_EPOCHS: u64 = 6_750;
 
-/// The first bytes of [`cluster::Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
+/// The first bytes of [`cluster::Lock::shares_hash`], which identifies the cluster's whole set of key shares and changes with each
+/// resharing. A node sends this tag on each connection, to announce which set it uses.
 pub type SharesTag = [u8; 8];
 
 /// Records that a cluster lock was replaced: the change that replaced it, and the last epoch in which the old lock's key shares may sign.
@@ -45,7 +46,7 @@ pub struct Replacement {
     /// The last epoch in which the replaced lock's key shares may sign. `None` if the new lock only adds validators, so that the shares
     /// stay valid.
     pub last_epoch: Option<Epoch>,
-    /// The ID of the suggested cluster change that produced the new lock.
+    /// The ID of the cluster change, such as adding validators or replacing an operator, that produced the new cluster lock.
     pub id: Id,
 }
 
@@ -61,11 +62,11 @@ pub struct ReplacementProofs {
     /// The cluster locks that this node has run, from the current one to the oldest. Each comes with any signed reports from its operators
     /// that a newer lock has replaced it.
     locks: Vec<(LockSummary, Reports)>,
-    /// The IDs of the cluster changes that were abandoned before they took effect, as confirmed by this node's operator. Any report that
-    /// such a change replaced a cluster lock is ignored.
+    /// The IDs of the cluster changes that this node's operator has confirmed as abandoned. Any report that such a change produced a new
+    /// cluster lock is ignored.
     ///
-    /// An honest node may have finished the key ceremony and sent its report before the change was abandoned. Faulty operators could
-    /// otherwise add their own reports, and prove a replacement that never happened.
+    /// Nodes treat a change as completed once enough operators report it. An honest node may have sent its report before the change was
+    /// abandoned, and faulty operators could otherwise add theirs to reach that number.
     void: BTreeSet<Id>,
     /// The signed messages that requested removing or replacing operators, keyed by the change's ID. They tell this node whether its own
     /// operator was removed. One is stored only once there is proof that the change took place.
@@ -123,8 +124,10 @@ impl Replacement {
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<SignedMessage>,
-    /// The IDs of all cluster changes that the operators abandoned before they took effect, under any cluster lock. Set only in the first
-    /// `StoredLock` in the file, which is for the current lock. Release 0.3.0 ignores the field.
+    /// The IDs of all cluster changes that the operators abandoned before they took effect.
+    ///
+    /// The file on disk is a list with one `StoredLock` per cluster lock. These IDs are not tied to any one lock, so they are stored once,
+    /// in the first entry. Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
     /// The signed messages that suggested removing operators, over the cluster's whole history.
@@ -135,7 +138,8 @@ struct StoredLock {
     removals: Vec<SignedMessage>,
 }
 
-/// Returns how many operators must sign matching reports to prove that a cluster lock was replaced, in a cluster of this size.
+/// Returns how many operators must sign matching statements that the cluster has moved to a newer cluster lock, before a node accepts that
+/// as proven. `nodes` is the size of the cluster under the old lock.
 pub(crate) fn reports_needed(nodes: usize) -> usize {
     // A cluster of three nodes has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
     // reports are always possible, because every ceremony has at least two participants.
@@ -155,8 +159,8 @@ impl Reports {
         reported_replacements().filter(is_proven).max()
     }
 
-    /// Returns whether these signed reports from operators prove that a newer cluster lock added validators to `lock`, replaced its key
-    /// shares, or neither.
+    /// Returns what these signed reports from operators prove about `lock`: that a newer cluster lock added validators, that one replaced
+    /// the key shares, or nothing.
     fn proven(&self, lock: &LockSummary) -> Proven {
         let Some(replacement) = self.proven_replacement(lock) else { return Proven::Nothing };
         if replacement.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
@@ -166,10 +170,10 @@ impl Reports {
         self.by_key.values().map(|(_, message)| message.clone())
     }
 
-    /// Signs and adds this node's own statement that a newer cluster lock has replaced `lock`. Returns whether it was added.
+    /// Signs and adds this node's own report that a newer cluster lock has replaced `lock`. Returns whether it was added.
     ///
-    /// A node can make two statements per lock: one for a change that only adds validators, and one for a change that replaces the key
-    /// shares. Adds nothing if this node has already made one of the same kind, or is not an operator of `lock`.
+    /// There are two kinds of replacement: adding validators, and replacing the key shares. A node reports each kind at most once per lock.
+    /// Adds nothing if this node has already reported this kind, or is not an operator of `lock`.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -189,11 +193,11 @@ impl Reports {
 }
 
 impl ReplacementProofs {
-    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the node's current cluster lock, and `key` is its
-    /// identity key.
+    /// Loads the JSON that [`ReplacementProofs::to_json`] has written: the cluster locks that this node has used, and the operators' signed
+    /// reports that each was replaced. `present` is the node's current cluster lock, and `key` is its identity key.
     ///
-    /// The JSON lists the node's cluster locks, each with the operators' signed statements that it has been replaced. Damaged data is
-    /// skipped. Peers can resend a lost statement, but the node can only verify it if the lock is still listed.
+    /// Damaged data is skipped. Peers can resend a lost report, but if the lock itself is lost, the node can no longer verify reports about
+    /// it.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -261,7 +265,8 @@ impl ReplacementProofs {
         }
     }
 
-    /// Returns the IDs of the suggested changes to the cluster lock that the operators have [abandoned](ReplacementProofs::mark_abandoned).
+    /// Returns the IDs of the cluster changes, such as a resharing, that the operators [abandoned](ReplacementProofs::mark_abandoned)
+    /// before they took effect.
     pub fn void_changes(&self) -> &BTreeSet<Id> {
         &self.void
     }
@@ -281,7 +286,8 @@ impl ReplacementProofs {
         serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
     }
 
-    /// Returns the node's current cluster lock, and any operators' reports that a newer lock has replaced it.
+    /// Returns the cluster lock that this node is running, and any operators' reports that it has been replaced. Such reports exist if the
+    /// cluster has changed and this node has not switched to the new lock yet.
     fn present(&self) -> &(LockSummary, Reports) {
         &self.locks[0]
     }
@@ -304,15 +310,16 @@ impl ReplacementProofs {
         replacement_of_shares.or_else(|| present_reports.proven_replacement(present))
     }
 
-    /// Returns the last epoch in which the current key shares may sign, if enough operators have signed matching reports that the shares
-    /// were replaced.
+    /// Returns the last epoch in which this node's current key shares may sign, if a resharing has replaced them. Returns `None` until
+    /// enough operators have signed matching statements that the resharing took place.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.replacement()?.last_epoch
     }
 
-    /// Whether this node has proof that its operator was removed from the cluster. At least `reports_needed` operators must have reported
-    /// the same completed cluster change. This node must also have the signed request for that change, which must name its operator for
-    /// removal.
+    /// Whether this node has proof that its operator was removed from the cluster. The proof has two parts:
+    ///
+    /// - Matching signed statements, from enough operators to include an honest one, that a cluster change was completed.
+    /// - The signed message that suggested that change, which must list this node's operator for removal.
     pub fn is_removed(&self) -> bool {
         let Some(proven_change) = self.replacement() else { return false };
         let Some(removal) = self.removals.get(&proven_change.id) else { return false };
@@ -357,8 +364,8 @@ impl ReplacementProofs {
         is_new
     }
 
-    /// Verifies and adds `reports`. In each report, an operator states that a cluster lock was replaced. Reports about unknown locks are
-    /// skipped. Returns whether at least one report was new.
+    /// Verifies and adds `reports`. Each is an operator's signed statement that the cluster has moved from a given cluster lock to a newer
+    /// one. Reports about locks that this node does not know are skipped. Returns whether at least one report was new.
     ///
     /// # Errors
     /// [`Rejection::Forged`] if any message is not a report or is not signed by its operator. On error, nothing is added.
@@ -424,7 +431,8 @@ impl ReplacementProofs {
     }
 
     /// Stores `message`, a signed request to remove or replace operators, so that this node can tell whether its own operator was removed.
-    /// Does so only if there is proof that the request was carried out. Returns whether the message was newly stored.
+    /// Does so only if `self` already holds enough signed reports from operators to prove that the request was carried out. Returns whether
+    /// the message was newly stored.
     pub fn add_removal(&mut self, message: &SignedMessage) -> bool {
         let Body::Suggestion(suggestion) = &message.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -451,11 +459,11 @@ impl ReplacementProofs {
 
     /// Verifies and stores a peer's evidence that cluster locks were replaced by newer ones. Returns whether anything was new.
     ///
-    /// The evidence holds the operators' signed reports of each cluster change. If a change removed operators, it also holds the signed
-    /// request that names them.
+    /// The evidence holds the operators' signed statements that each cluster change was completed. If a change removed operators, it also
+    /// holds the signed request that names them.
     ///
     /// # Errors
-    /// As [`ReplacementProofs::take`].
+    /// One of the statements is forged or is the wrong kind of message, as in [`ReplacementProofs::take`]. Nothing is stored then.
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Rejection> {
         let mut is_new = self.take(&evidence.reports)?;
         // A request lists at most `MAX_LOCKS_PER_QUERY` locks. An honest response has at most one removal per lock, so ignore any further
@@ -498,8 +506,8 @@ impl ReplacementProofs {
 
     /// Returns the nodes that are in an earlier cluster lock but not in the current one. They may not know yet that they were removed.
     ///
-    /// An earlier lock counts only if enough operators have reported the same last epoch for its key shares, and `now` is at most
-    /// `VISIT_EPOCHS` after that epoch.
+    /// An earlier lock counts only if its key shares are proven to have been replaced, and only until `VISIT_EPOCHS` (30 days on mainnet)
+    /// after their last valid epoch.
     pub fn recently_removed_nodes(&self, now: Epoch) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let mut removed = BTreeSet::new();
@@ -526,10 +534,10 @@ impl ReplacementProofs {
         unproven.map(|(lock, _)| lock.hash).take(MAX_LOCKS_PER_QUERY).collect()
     }
 
-    /// Returns the hashes of the cluster locks about which to ask peers, "Has this lock been replaced?" These are the node's current and
-    /// earlier locks, except for those whose key shares are already proven to be replaced.
+    /// Returns the hashes of the cluster locks about which to ask peers, "Has this lock been replaced?"
     ///
-    /// The current lock is also included while the node does not yet know whether a cluster change has removed its operator.
+    /// These are the node's current and earlier locks. A lock is left out once its key shares are proven to be replaced, with one
+    /// exception: the current lock stays until the node knows whether the change removed its operator.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();

@@ -17,10 +17,11 @@ const DOMAIN: &[u8] = b"phalanx parcel 1";
 /// The maximum size of a share bundle's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
-/// The maximum number of backup public keys that a node keeps. Each backup has its own key pair. The node encrypts new key shares to the
-/// public keys, so that it can recover them with an older backup.
+/// The maximum number of backups whose public keys a node remembers. Beyond that, it keeps the keys of its first backup and of its latest
+/// ones.
 ///
-/// At the limit, the node keeps the keys of its first backup and of its latest backups.
+/// After a resharing, the node encrypts its new key shares to these keys and stores the result with its peers. Each backup contains its own
+/// private key, so even an old backup can recover the new shares.
 const MOST_KEYS: usize = 16;
 
 /// Identifies a cluster lock, with the data needed to tell whether it is newer than another lock of the same cluster.
@@ -35,15 +36,20 @@ pub struct Generation {
     /// Identifies the set of key shares that this cluster lock uses ([`Lock::shares_hash`]). It changes with a resharing, but not when
     /// validators are added.
     pub shares: Root,
-    /// The epoch after which this lock's key shares took over from the shares that they replaced. `None` if the node had no earlier shares.
+    /// The last epoch in which the previous key shares could sign. This cluster lock's shares sign from the following epoch. `None` if the
+    /// node had no earlier shares.
     pub last_old_epoch: Option<Epoch>,
-    /// The number of validators in the cluster lock. Of two locks with the same key shares, the one with more validators is newer.
+    /// The number of validators in the cluster lock. Adding validators is the only change that creates a new lock but keeps the key shares.
+    /// So of two locks with the same shares, the one with more validators is newer.
     pub validators: usize,
 }
 
 impl Generation {
-    /// Extracts the hashes and validator count of `lock`, so that it can be compared with older and newer cluster locks. `last_old_epoch`
-    /// is the last epoch in which the previous key shares could sign, or `None` if there were none.
+    /// Summarises `lock` by its hash, the hash of its public key shares, and its validator count, so that it can be ordered among the
+    /// cluster's other locks.
+    ///
+    /// `last_old_epoch` is the last epoch in which the previous key shares could sign, or `None` if there were none. A later epoch means a
+    /// newer lock.
     pub fn of(lock: &Lock, last_old_epoch: Option<Epoch>) -> Generation {
         Generation {
             lock: lock.lock_hash,
@@ -53,12 +59,12 @@ impl Generation {
         }
     }
 
-    /// Whether the cluster lock that `self` identifies may replace the node's current lock, `present`. `present_expiry` is the last epoch
-    /// in which the current key shares may sign, if the operators have proven one.
+    /// Whether the cluster lock that `self` identifies may replace the node's current lock, `present`. If a resharing is proven to have
+    /// replaced the current key shares, `present_expiry` is the last epoch in which they may sign.
     ///
-    /// - With the same key shares, `self` must add validators, and `present_expiry` must be `None`.
-    /// - With different key shares, `self` must have at least as many validators. Its shares must start signing later than the current ones
-    ///   did, and after `present_expiry` if that is set.
+    /// - If both locks have the same key shares, `self` must have more validators, and those shares must have no expiry.
+    /// - If the shares differ, `self` must have at least as many validators. Its shares must start signing later than the current ones did,
+    ///   and after any `present_expiry`.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -73,11 +79,13 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses which newer key shares a node should recover after a restore from backup. `self` identifies the cluster lock in the backup.
-    /// `offered` describes the encrypted copies of this node's shares (share bundles) that one peer stores. The newest usable copy wins.
+    /// After a restore from backup, chooses the newest usable copy of this node's key shares from those that one peer stores.
     ///
-    /// Returns `None` if the backup appears to be up to date: the peer has no newer copy, and `proofs` does not show that the backup's
-    /// cluster lock was replaced.
+    /// - `self` identifies the cluster lock in the backup.
+    /// - `offered` holds the headers of the peer's encrypted copies (share bundles).
+    /// - `proofs` holds the operators' signed reports of whether a newer cluster lock has replaced the backup's.
+    ///
+    /// Returns `None` if the backup appears to be up to date: the peer has no newer copy, and no replacement is proven.
     ///
     /// # Errors
     /// The reason why this peer's copies cannot be used.
@@ -113,25 +121,28 @@ impl Generation {
 pub struct RecoveryKey {
     /// The public key, as a recipient string of the age encryption format.
     pub recipient: String,
-    /// The hash of the cluster lock in the backup that holds the matching private key.
+    /// The hash of the cluster lock that the node was using when it made this key's backup.
     pub lock: Root,
 }
 
-/// The public keys to which a node encrypts the copies of its key shares that peers store, oldest first. Each matching private key is in
-/// one of the node's backups.
+/// The public encryption keys of a node's backups, oldest first. Each backup holds the matching private key.
+///
+/// The node encrypts its new key shares to these keys, and its peers store the result. So an older backup can still recover those shares.
 ///
 /// Only `phalanx backup` adds a key. Keys never come from peers or share bundles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
 impl RecoveryKeys {
-    /// Whether the node knows no backup's public encryption key. It then cannot encrypt copies of its key shares for its peers to store.
+    /// Whether the node has no backup's public key on record. Copies of its key shares for peers to store are encrypted to those keys, so
+    /// it cannot make any.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Adds a new backup's public encryption key, to which the node will encrypt its later key shares. If there are then more than
-    /// `MOST_KEYS` keys, drops the second oldest. The oldest is kept, so that the first backup stays usable.
+    /// Adds the public key of a new backup. The node will encrypt future key shares to it, so that the backup can recover them from peers.
+    ///
+    /// If there are then more than `MOST_KEYS` keys, drops the second oldest, so that the operator's very first backup keeps working.
     pub fn add(&mut self, key: RecoveryKey) {
         self.0.push(key);
         if self.0.len() > MOST_KEYS {
@@ -139,14 +150,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the public keys with which to encrypt this node's key shares, so that peers can store a copy. `lock` is the hash of the
-    /// shares' cluster lock. Each matching private key is in one of the node's backups.
+    /// Returns the backups' public keys to which to encrypt this node's key shares, so that peers can store a copy. `lock` is the hash of
+    /// the shares' cluster lock.
     ///
-    /// Backups made under `lock` are left out. They already hold these shares, protected by a passphrase, and a thief could bypass it by
-    /// decrypting the peers' copy.
+    /// Backups made under `lock` are normally left out. They already hold these shares, behind a passphrase. Someone who stole such a
+    /// backup could bypass the passphrase by decrypting the peers' copy.
     ///
-    /// The exception is when the operator has discarded all other backups, and a copy already exists (`has_bundle`). That copy must be
-    /// encrypted again with the remaining keys, so that a discarded backup can no longer decrypt it.
+    /// They are included only if no other backups are left and peers already store a copy (`has_bundle`). That copy must be overwritten, so
+    /// that the discarded backups can no longer decrypt it.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -157,14 +168,14 @@ impl RecoveryKeys {
             .collect()
     }
 
-    /// Serialises the public keys of the node's backups as JSON, for storing on disk.
+    /// Serialises the list of public keys as JSON, for storing on disk. The matching private keys are in the node's backups.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("texts always make JSON")
     }
 }
 
-/// Hashes the public keys to which a share bundle, a copy of a node's key shares, is encrypted. The bundle's unencrypted header (`Label`)
-/// holds this hash, so the node can tell when the recipients have changed.
+/// Hashes `recipients`, the public keys to which a node encrypts the copy of its key shares that peers store. The hash is kept unencrypted
+/// with that copy, so the node can tell when the keys have changed.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
@@ -172,13 +183,15 @@ pub fn recipients_hash(recipients: &[&str]) -> Root {
 /// The unencrypted header of a share bundle, the encrypted copy of a node's key shares that its peers store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// Identifies the cluster lock that the bundle's key shares belong to, and orders it relative to the cluster's other locks.
+    /// Identifies the cluster lock that the encrypted key shares belong to, and orders it relative to the cluster's other locks.
     pub generation: Generation,
-    /// The node whose key shares the bundle contains.
+    /// The node that owns the encrypted key shares.
     pub node: NodePublicKey,
-    /// The size of the lock's file. A node that fetches the lock from a peer downloads at most twice this many bytes.
+    /// The size of the cluster lock's file, in bytes. A node that fetches the lock from a peer accepts up to twice this size, because the
+    /// peer's copy may be formatted differently.
     pub lock_bytes: usize,
-    /// A hash of the public keys to which the key shares are encrypted. Each key belongs to one of the node's backups.
+    /// A hash of the list of public keys to which this copy of `node`'s key shares is encrypted. Each key belongs to one of that node's
+    /// backups.
     pub recipients: Root,
 }
 
@@ -208,7 +221,7 @@ impl Label {
 #[serde(try_from = "Unverified")]
 pub struct ShareBundle(Unverified);
 
-/// The fields of a share bundle whose signature may not have been verified yet.
+/// The fields of a `ShareBundle`, a node's signed and encrypted copy of its key shares. The signature may not have been verified yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Unverified {
     label: Label,
@@ -242,12 +255,12 @@ impl ShareBundle {
         cluster::text::from_json(json).ok()
     }
 
-    /// Serializes the bundle as JSON.
+    /// Returns the JSON in which this encrypted copy of the key shares is sent to peers and stored on disk.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a share bundle always makes JSON")
     }
 
-    /// Returns the bundle's unencrypted header.
+    /// Returns the unencrypted header (the `Label`), which says whose key shares these are and which cluster lock they belong to.
     pub fn label(&self) -> Label {
         self.0.label
     }

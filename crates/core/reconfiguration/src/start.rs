@@ -4,7 +4,8 @@
 //! A starting node calls these functions in order, and then runs the duty engine:
 //!
 //! 1. `first_action` decides whether to refuse to run, to switch to the new lock, or to run with the current one.
-//! 2. `FirstUse::at` applies only to key shares that have signed nothing yet. It decides whether the node must wait before using them.
+//! 2. `FirstUse::at` applies only to new key shares from a resharing that have signed nothing yet. It makes the node wait until the old
+//!    shares' last duties are over.
 //! 3. `Precautions::of` decides whether to run the doppelganger check, and whether to ask the peers if the slashing DB is missing
 //!    signatures.
 
@@ -16,7 +17,7 @@ use crate::node_state::{NodeState, Phase, UnusedShares, Watch};
 /// What a starting node does before it loads its key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstAction {
-    /// The operator has left the cluster, so the node archives its key shares and does not run.
+    /// The node refuses to start, because its operator has left the cluster. It only moves its key shares to an archive directory.
     Refuse,
     /// A cluster change has produced a new lock. The node first switches to that lock, and then runs.
     Switch,
@@ -35,8 +36,10 @@ pub struct PendingLock {
     pub is_ceremony_over: bool,
 }
 
-/// Decides what a starting node does first: refuse to run, switch to its next lock, or run with its current lock. `now` is the current
-/// epoch, or `None` while the chain's constants are not known.
+/// Decides what a starting node does first. It refuses to run if its operator has left the cluster. Otherwise it either switches to `next`,
+/// the new cluster lock from a cluster change, or runs with its current lock.
+///
+/// `now` is the current epoch, or `None` while the chain's constants are not known.
 pub fn first_action(
     has_left: bool,
     phase: Phase,
@@ -58,10 +61,11 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// Whether a node that starts with new, unused key shares must wait, or may begin to use them. A file in the data directory marks the
-/// shares as unused.
+/// What a node does when it starts with key shares from a resharing that it has never used: wait until the cluster switches to them, or
+/// begin signing.
 ///
-/// Shares that have signed nothing need no rollback check, in which the node asks its peers whether its slashing DB is missing signatures.
+/// A file in the data directory marks such shares as unused. They have signed nothing, so the node can skip the usual check with its peers
+/// for signatures that its slashing DB lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
     /// The node must wait until the given time, when the whole cluster starts using the new key shares. They stay marked as unused on disk,
@@ -70,16 +74,18 @@ pub enum FirstUse {
     /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise a later start would
     /// assume that they have signed nothing, and would not ask the peers whether the slashing DB is missing signatures.
     Begin {
-        /// The time from which the node may sign with its new key shares without first asking peers whether its slashing DB is missing
-        /// signatures. That is safe because the shares have never signed.
+        /// If set, the node may sign for duties after this time without first asking its peers whether its slashing DB is missing
+        /// signatures. That is safe because the new key shares have never signed.
         ///
-        /// `None` if the shares' first slot has already ended, so the node asks as usual. See [`UnusedShares::trusted_since`].
+        /// The shortcut exists so that the node can sign in the first slot in which the shares are valid. If that slot is over, this is
+        /// `None`, and the node asks as usual. See [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
     },
 }
 
 impl FirstUse {
-    /// Decides whether a starting node may use its new key shares `now`. If not, the node has to wait until the cluster switches to them.
+    /// Decides whether a starting node may begin to use its new key shares from a resharing `now`. If not, it has to wait until the duties
+    /// of the old shares' last slot are over.
     pub fn at(shares: UnusedShares, now: Time, spec: &Spec) -> FirstUse {
         let moment = shares.switch_time(spec);
         if now < moment {
@@ -102,8 +108,8 @@ pub struct Circumstances {
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether it is certain that the new key shares have never signed. True if this is the node's first start with these shares, and their
-    /// first slot has not ended.
+    /// Whether it is certain that no process has signed with the new key shares. True if this is the node's first start with these shares,
+    /// and the first slot in which they may sign has not ended.
     pub are_shares_unused: bool,
 }
 
@@ -113,7 +119,7 @@ pub struct Precautions {
     /// Whether the node trusts its slashing ledger from the start. It then skips the rollback check, which asks the peers whether the
     /// ledger is missing signatures.
     pub trusts_ledger: bool,
-    /// Whether this start skips, continues or may begin the doppelganger check, which watches the chain for another signer of the same
+    /// Whether the node runs the doppelganger check before it signs, and why. The check watches the chain for another signer of the same
     /// validators.
     pub watch: Watch,
     /// Whether the node starts from a restored backup.

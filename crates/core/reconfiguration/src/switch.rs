@@ -21,8 +21,8 @@ const CEREMONY_WAIT_EPOCHS: u64 = 10;
 /// Without this limit, a dead peer would block the restart forever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// The maximum number of times that a node moves its scheduled restart to a later slot to avoid missing a block proposal. The limit is
-/// needed because on a test network the cluster may propose every block.
+/// How many times a node may postpone a restart to avoid missing a block proposal. This applies to restarts that load a new cluster lock or
+/// fork schedule. The limit is needed because on a test network the cluster may propose every block.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
 /// Whether restarting at the end of `slot` could make the cluster miss a block, because one of the next two slots is in `proposals`.
@@ -47,7 +47,8 @@ pub fn has_waited_for_ceremony(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(CEREMONY_WAIT_EPOCHS)
 }
 
-/// Returns the maximum number of epochs that the running nodes need to switch to a lock that adds validators.
+/// Returns the maximum number of epochs until all running nodes have loaded a new cluster lock that adds validators. The nodes take turns
+/// to restart for this, so a larger cluster takes longer.
 pub fn max_switch_epochs(nodes: usize) -> u64 {
     // Each node gets a turn to restart every `nodes` epochs, and can skip up to `MAX_POSTPONEMENTS` turns.
     let turns_per_node = MAX_POSTPONEMENTS + 1;

@@ -10,7 +10,8 @@ use crate::{Interchange, Rejection, Signable, SignedAttestation, SignedBlock, Va
 /// validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
-    /// The last epoch of the old shares. They sign no attestation with a later target, and no block in a later epoch.
+    /// The last epoch in which the key shares being replaced may sign. They sign no attestation with a later target, and no block in a
+    /// later epoch.
     pub last_epoch: Epoch,
     /// The number of slots per epoch. Never zero.
     pub slots_per_epoch: u64,
@@ -28,7 +29,7 @@ pub enum HandoverChange {
 }
 
 impl Handover {
-    /// Returns the last slot in which old shares may sign a block.
+    /// Returns the last slot in which the key shares being replaced may sign a block.
     pub fn last_slot(self) -> Slot {
         Slot(self.last_epoch.0.saturating_add(1).saturating_mul(self.slots_per_epoch).saturating_sub(1))
     }
@@ -39,7 +40,8 @@ impl Handover {
     /// The history forbids:
     ///
     /// - Blocks and attestation targets in or before `last_epoch`.
-    /// - Attestation sources before `last_epoch - 1`. The old shares may have signed that source, so a lower one could be a surround vote.
+    /// - Attestation sources before `last_epoch - 1`. The old shares may have attested with source `last_epoch - 1` and target
+    ///   `last_epoch`. A later attestation with a lower source would surround that one.
     ///
     /// Its genesis validators root is zero, which stands for any network.
     pub fn history(self, validators: impl IntoIterator<Item = GroupKey>) -> Interchange {

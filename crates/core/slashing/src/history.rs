@@ -114,8 +114,8 @@ impl History {
 
     /// Adds a record, even if the slashing rules would refuse it. Then prunes the oldest records.
     ///
-    /// EIP-3076 refuses anything below the lowest known record. So the first attestation also sets the floor for attestations, and the
-    /// first block sets the floor for blocks.
+    /// EIP-3076 refuses anything below the lowest known record. So if attestations have no lower bound for signing (`floor`) yet, the first
+    /// recorded attestation becomes that bound. The same goes for blocks.
     pub(crate) fn record(&mut self, record: Record) {
         let mark = Watermark::of(record.what);
         let Record { what, signing_root } = record;
@@ -170,8 +170,8 @@ impl History {
         }
     }
 
-    /// Raises the validator's lower bound for signing to `at_least`, but never lowers it. The bound applies only to new messages, not to
-    /// repeats of a message whose signing root is still recorded.
+    /// Raises the validator's lower bounds for signing to the source epoch, target epoch and block slot in `at_least`. No bound is ever
+    /// lowered. The bounds apply only to new messages, not to repeats of a message whose signing root is still recorded.
     pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
         let current = Watermark::from(self.floor);
         let raised = current.raised_to(at_least.into());
@@ -208,7 +208,8 @@ impl History {
         votes.chain(blocks)
     }
 
-    /// Checks `record` against each retained record, and returns the first slashing condition that is broken. The floor is ignored.
+    /// Checks `record` against each retained record, and returns the first slashing condition that is broken. It does not check the
+    /// validator's lower bound for signing.
     ///
     /// `record` is assumed to be a new message, so signing roots are not compared, and even an identical record counts as a conflict. A
     /// caller that allows repeats must check for them first.
@@ -241,7 +242,7 @@ impl History {
     }
 }
 
-/// Returns the slashing condition that two records break together, if any.
+/// Returns the slashing condition, if any, that a validator would break by signing both of these attestations or blocks.
 fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Rejection> {
     match (held.what, record.what) {
         (

@@ -26,8 +26,8 @@ pub use import::{Conflict, Imported, Strategy};
 ///    validators, since unknown ones are refused.
 /// 2. Pass the current slot to [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
 /// 3. Release an attestation or block signature only if a [`Permit`] grants its signing root. A successful check is not enough.
-/// 4. Query the peers for the signatures that they have seen from this node. Leave out the signatures that this process has sent, and pass
-///    the rest to [`reconcile`](Ledger::reconcile).
+/// 4. Ask the peers what they have seen this node sign, leaving out this process's own signatures. Pass the result to
+///    [`reconcile`](Ledger::reconcile), which catches the database up if it is an old copy.
 ///
 /// # Guarantees
 ///
@@ -37,14 +37,14 @@ pub use import::{Conflict, Imported, Strategy};
 /// # Reopening
 ///
 /// After a failed write the database stays closed, because the records may or may not be on disk. A second sync does not help, since a
-/// kernel may drop unwritten pages when a sync fails. Reopening reads and syncs the store again. The node does so before the next request:
+/// kernel may drop unwritten pages when a sync fails. To reopen it before the next request:
 ///
-/// 1. Copy [`inherited`](Ledger::inherited), which says what was signed outside this process. Drop the closed `Ledger` to release the file
-///    lock.
+/// 1. Copy [`inherited`](Ledger::inherited), the highest epochs and slots signed by earlier or other runs of this node. Drop the closed
+///    `Ledger` to release the file lock.
 /// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
-/// 3. The store may now be an older copy. So call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted or
-///    learned from peers.
-/// 4. If the key shares were set to expire after a certain epoch, store that epoch again.
+/// 3. Call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted or learned from peers, in case the store
+///    has lost records.
+/// 4. If this process has set the last epoch in which the key shares may sign (`expire` or `promise_handover`), set it again.
 /// 5. Set the current slot ([`set_present`](Ledger::set_present)) and the slashed validators ([`set_slashed`](Ledger::set_slashed)) again,
 ///    because neither is stored.
 #[derive(Debug)]
@@ -126,11 +126,11 @@ impl<S: Store> Ledger<S> {
         self
     }
 
-    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. If a peer has seen higher ones
-    /// from such an earlier run, the slashing DB is missing a record.
+    /// Returns the highest epochs and slots that earlier or other runs of this node are known to have signed. If a peer has seen those runs
+    /// sign higher ones, the slashing DB is missing a record.
     ///
-    /// If this process reopens the DB, pass them to [`continuing`](Ledger::continuing). The reopened DB cannot otherwise tell them from
-    /// this process's own records, which could hide a missing record.
+    /// If this process reopens the DB, pass the value to [`continuing`](Ledger::continuing). Otherwise this process's own, newer records
+    /// would count as inherited, and the peers' reports would no longer look higher.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
@@ -157,11 +157,13 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Stores the set of validators that the beacon node reports as slashed. [`permit`](Ledger::permit) refuses these validators. Each call
-    /// replaces the whole set, and the set is never written to disk. So a wrong report lasts only until the next report.
+    /// Stores the set of validators that the beacon node reports as slashed. [`permit`](Ledger::permit), which grants permission to sign,
+    /// refuses these validators. Each call replaces the whole set, and the set is never written to disk. So a wrong report lasts only until
+    /// the next report.
     ///
-    /// [`check`](Ledger::check) does not refuse these validators. All validators of a duty share one consensus value, and a node votes for
-    /// that value only if it passes `check`. If `check` refused a slashed validator, the other validators would miss the duty too.
+    /// [`check`](Ledger::check), the dry run used during consensus, does not refuse them. The cluster agrees on one value for all
+    /// validators of a duty, and a node votes for that value only if it passes `check`. If `check` refused a slashed validator, the other
+    /// validators would miss the duty too.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
@@ -255,8 +257,10 @@ impl<S: Store> Ledger<S> {
         self.is_closed
     }
 
-    /// Raises each validator's lower bound for signing to the given epochs and slot, or to its highest recorded ones if those are higher.
-    /// This protects against signatures that are missing from the slashing DB, for example after a lost disk. A bound is never lowered.
+    /// Raises each validator's lower bound for signing to the epochs and slot in `to`. Where the validator has already signed a higher
+    /// epoch or slot, that one becomes the bound instead. A bound is never lowered.
+    ///
+    /// This protects against signatures that are missing from the slashing DB, for example after a lost disk.
     ///
     /// # Errors
     /// A validator is unknown, or the store fails now or has failed before.
@@ -293,16 +297,14 @@ impl<S: Store> Ledger<S> {
     /// Catches the slashing DB up with what another process, such as an earlier run of this node, has signed with the same key shares.
     /// `seen` has that process's highest epochs and slots, as peers report them. Writes one durable commit, and ignores unknown validators.
     ///
-    /// Compares `seen` with the DB's records from outside this process ([`Inherited`]), and returns two groups of validators, in this
+    /// `seen` is compared only with the records that this process did not make ([`Inherited`]). Returns two groups of validators, in this
     /// order:
     ///
-    /// 1. The DB was missing a signature ([`Behind::is_ledger_behind`]). It now refuses to sign at or below `seen`. The caller must discard
-    ///    any permission that it already has to sign such messages.
-    /// 2. The DB may be missing a source epoch, because its highest source is more than one epoch below its highest target. Nothing is
-    ///    written. The caller should check whether any peer reports a higher source.
-    ///
-    /// An earlier call can leave such a gap, because the caller needs more peers to confirm a source than a target. A false source could
-    /// block attestations for a long time.
+    /// 1. Those for which the DB was missing a signature ([`Behind::is_ledger_behind`]). It now refuses to sign at or below `seen`. The
+    ///    caller must discard any permission that it already has to sign such messages.
+    /// 2. Those whose highest source epoch is more than one epoch below their highest target. An earlier call may have raised only the
+    ///    target, because too few peers had confirmed the source. Nothing is written. The caller should check whether any peer reports a
+    ///    higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -336,19 +338,20 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which peers have seen signatures that are missing from the slashing DB.
+    /// Returns the validators for which peers have seen signatures (`seen`) that are missing from the slashing DB.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores what the node has signed since it started. Only the highest epochs and slots are
-    /// compared, so a new signature for epoch 11 would otherwise hide a missing one for epoch 10.
+    /// Unlike [`behind`](Ledger::behind), this ignores the records that the running process has added. Only the highest epochs and slots
+    /// are compared, so a new record for epoch 11 would otherwise hide a missing one for epoch 10.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// Pairs two views of what was signed outside this process, such as before a restart: the peers' (`seen`) and the slashing DB's
-    /// ([`Inherited`]). Unknown validators are skipped. [`Behind::is_ledger_behind`] then says whether the DB is missing a signature.
+    /// For each known validator, pairs the highest epochs and slot that peers have seen (`seen`) with those in the slashing DB.
+    /// [`Behind::is_ledger_behind`] then says whether the DB is missing a signature.
     ///
-    /// This process's own signatures are left out, because a newer record would hide a missing older one.
+    /// The DB's side leaves out the records that the running process has added (see [`Inherited`]). Otherwise a new record for epoch 11
+    /// would hide a missing one for epoch 10.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -409,7 +412,8 @@ impl<S: Store> Ledger<S> {
         history.check(item.what, item.signing_root)
     }
 
-    /// Adds the item to its validator's history in memory, and returns the record that has to be written to the store.
+    /// Adds `item`, an attestation or block to be signed, to its validator's history in memory. Returns the history entry that the caller
+    /// must write to the store.
     fn record(&mut self, item: &Item) -> Record {
         let record = Record { what: item.what, signing_root: Some(item.signing_root) };
         let history = self.histories.entry(item.key).or_default();
@@ -436,12 +440,12 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether this process recorded `message`, and another process with the same key shares may have signed a conflicting one. True if the
-/// message's target epoch or slot meets both conditions:
+/// Whether `message`, a record in the slashing DB, was made by this process and may conflict with a signature from another run of this
+/// node.
 ///
-/// - It is above `inherited`, the highest that the slashing DB has from outside this process. So this process must have recorded it.
-/// - It is at or below `seen_by_peers`, the highest that peers have seen the other process sign. So that process may have signed something
-///   else for the same epoch or slot.
+/// `inherited` is the highest that the DB knew other runs to have signed, and `seen_by_peers` the highest that peers saw them sign. Returns
+/// true if the message's target epoch or slot is above the first, and at or below the second. In that range, every record is this process's
+/// own, and the other run may have signed something different.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,
@@ -455,7 +459,10 @@ fn may_conflict_with_other_process(
     was_permitted_here && !is_safe
 }
 
-/// Whether the watermark's source epoch is more than one epoch before its target epoch.
+/// Whether a validator's highest signed source epoch is more than one epoch before its highest signed target epoch.
+///
+/// On a healthy chain, an attestation's source is the epoch just before its target. So a wider gap may mean that the slashing DB learned
+/// the target from peers, but not the source that went with it.
 fn skips_an_epoch(watermark: Watermark) -> bool {
     watermark.vote.is_some_and(|vote| vote.source.0.saturating_add(1) < vote.target.0)
 }

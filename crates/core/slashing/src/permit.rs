@@ -29,12 +29,12 @@ impl Permit {
         Permit { duty, granted, refused }
     }
 
-    /// Returns the duty for which the permit was requested.
+    /// Returns the duty for which this permission to sign was requested.
     pub fn duty(&self) -> DutyId {
         self.duty
     }
 
-    /// Returns the items that may be signed, in the order of the request.
+    /// Returns the attestations or blocks that may be signed, in the order of the request.
     pub fn granted(&self) -> &[Item] {
         &self.granted
     }

@@ -1,5 +1,5 @@
-//! Keeps the ledger from permitting messages for the future. Nothing beyond the next slot is permitted, even if the cluster's nodes have
-//! agreed on such a message.
+//! Makes the slashing DB refuse to sign ahead of the clock. It refuses a block after the next slot, and an attestation whose target is
+//! after that slot's epoch, even if the cluster's nodes have agreed on it.
 
 use eth::{Epoch, Slot};
 

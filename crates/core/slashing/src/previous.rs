@@ -8,8 +8,8 @@ use crate::{AttestationEpochs, Signable, Watermark};
 /// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
 /// slashing DB was lost or restored.
 ///
-/// A node can sign at most one slot ahead, so the bound for blocks is the slot after the restart. Attestation targets are at most that
-/// slot's epoch, and sources are below it.
+/// A node never signs for a slot later than the next one on its clock. So the bound for blocks is the slot after the restart. The bound for
+/// attestation targets is that slot's epoch, and the bound for sources is the epoch before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreviousSignatures {
     slot: Slot,
@@ -42,7 +42,8 @@ impl PreviousSignatures {
         Epoch(self.last_target().0.saturating_sub(1))
     }
 
-    /// Whether the message `what` is safe to sign. It is safe if it cannot conflict with anything that an earlier process may have signed.
+    /// Whether the message `what` is safe to sign. It is safe if it cannot conflict with anything that this node may have signed before it
+    /// restarted.
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
@@ -54,11 +55,12 @@ impl PreviousSignatures {
         }
     }
 
-    /// Returns the lower bound for signing to store in the slashing DB in slot `present`. It rules out the target epochs and block slots
-    /// that the node may have signed before it restarted: up to [`last_target`](Self::last_target) and [`last_slot`](Self::last_slot).
+    /// Returns the lower bound for signing to store in the slashing DB in slot `present`. It rules out what the node may have signed before
+    /// it restarted: target epochs up to [`last_target`](Self::last_target), and block slots up to [`last_slot`](Self::last_slot).
     ///
-    /// Each of the two limits is `None` until its epoch or slot has ended. A stored bound is permanent, and would block a current duty that
-    /// may yet prove safe to sign. Until then, the caller must check each duty with `PreviousSignatures::allow`.
+    /// The attestation bound is left out until that epoch has ended, and the block bound until that slot has ended. A stored bound is
+    /// permanent, so it would block a current duty that may yet prove safe. In the meantime, the caller must check each duty with
+    /// `PreviousSignatures::allow`.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.

@@ -54,7 +54,8 @@ impl From<Watermark> for Floor {
 }
 
 impl From<Floor> for Watermark {
-    /// Treats the lower bounds for signing as the highest epochs and slot signed, since anything at or below them may have been signed.
+    /// Converts a validator's lower bounds for signing (`Floor`) to its highest signed epochs and slot (`Watermark`). The numbers stay the
+    /// same, since anything at or below the bounds may have been signed.
     fn from(Floor { vote, block }: Floor) -> Watermark {
         Watermark { vote, block }
     }
@@ -85,13 +86,14 @@ impl Watermark {
         Watermark { vote: highest_epochs(self.vote, other.vote), block: self.block.max(other.block) }
     }
 
-    /// Whether this watermark has a higher source, target or slot than `other`.
+    /// Whether any of the highest signed source epoch, target epoch and block slot is higher in `self` than in `other`.
     pub fn exceeds(self, other: Watermark) -> bool {
         // Raising changes `other` only if some part of `self` is higher.
         other.raised_to(self) != other
     }
 
-    /// Whether this watermark is below the message `what`. Compares target epochs for an attestation, and slots for a block.
+    /// Whether `what` is strictly later than the latest signed message of its kind. Compares target epochs for an attestation, and slots
+    /// for a block. True if nothing of that kind has been signed.
     pub fn is_below(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { target, .. } => self.vote.is_none_or(|vote| target > vote.target),

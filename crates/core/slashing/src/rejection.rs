@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// one item, and appear in [`Permit::refused`](crate::Permit::refused).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Rejection {
-    /// The validator was never registered with this ledger.
+    /// The validator was never added to this slashing protection database.
     #[error(
         "the validator is not in this node's slashing DB: check that the database belongs to this cluster lock"
     )]
@@ -92,7 +92,7 @@ pub enum Rejection {
     SlotBelowFloor {
         /// The slot of the rejected block.
         slot: Slot,
-        /// Slots up to and including this one are rejected.
+        /// The validator's lower bound for signing blocks. A new block must be for a later slot than this.
         floor: Slot,
     },
     /// These key shares have expired, and new shares of the same validators have taken over (see [`Handover`](crate::Handover)).

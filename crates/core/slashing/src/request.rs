@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub enum Kind {
     /// The duty to attest in a slot.
     Attestation,
-    /// The block of a slot.
+    /// The duty to propose a block in a slot.
     Block,
 }
 
@@ -49,7 +49,7 @@ impl Signable {
     }
 }
 
-/// One message that a validator wants to sign, as part of a request to the ledger.
+/// One attestation or block that a validator wants to sign, as part of a request to the slashing protection database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Item {
     /// The validator's public key, not that of a key share. So the history stays valid when the shares are replaced.
@@ -60,8 +60,8 @@ pub struct Item {
     pub signing_root: Root,
 }
 
-/// A request for permission to sign the messages of one duty, for any number of validators. The ledger checks the messages, and records
-/// them in one commit.
+/// A request for permission to sign the messages of one duty, for any number of validators. The slashing DB checks the messages, and
+/// records them in a single database transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// The duty that the messages belong to.

@@ -26,15 +26,16 @@ pub trait Store {
     /// this store again.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError>;
 
-    /// Stores each validator's floor, and deletes the records that are no longer needed. The ledger signs nothing below the floor.
+    /// Stores each validator's *floor*, its lower bound for signing: a source epoch, a target epoch and a block slot. Then deletes the
+    /// records that are no longer needed, because the slashing DB permits nothing below that bound.
     ///
     /// A block is deleted if its slot is below the floor's slot. An attestation is deleted if its target is below the floor's target and
     /// its source is at most the floor's source.
     ///
-    /// This method is called only while no duty is waiting for the ledger. So the store may also do slow maintenance.
+    /// This method is called only while no duty is waiting for the slashing DB. So the store may also do slow maintenance.
     ///
     /// # Errors
-    /// The disk fails. The ledger is then closed as after a failed [`commit`](Store::commit).
+    /// The disk fails. The slashing DB is then closed as after a failed [`commit`](Store::commit).
     fn compact(&mut self, floors: &[(GroupKey, Floor)]) -> Result<(), StoreError>;
 }
 
@@ -58,8 +59,8 @@ pub struct Contents {
 pub struct Batch {
     /// The validators to add. They start with an empty history.
     pub validators: Vec<GroupKey>,
-    /// New lower bounds on the attestation epochs and block slot that a validator may sign. Only for validators that are already
-    /// registered.
+    /// New lower bounds on the attestation epochs and block slot that a validator may sign. Only for validators that are already in the
+    /// database.
     pub floors: Vec<(GroupKey, Floor)>,
     /// The attestations and blocks to add to the validators' signing histories. Only for validators that are already in the database.
     pub records: Vec<(GroupKey, Record)>,

@@ -29,7 +29,7 @@ pub struct Codec {
     me: PeerIndex,
     /// The participating operators, sorted by index.
     participants: Vec<PeerIndex>,
-    /// The share index of each participant.
+    /// For each operator in the key ceremony, the index of its key share, counted from 1.
     shares: ShareMap<PeerIndex>,
     /// The hash of the cluster definition. Some messages contain it to identify the ceremony.
     definition_hash: [u8; 32],
@@ -45,15 +45,15 @@ pub enum Subject {
     /// The message carries a value that an operator broadcasts to all others in the key ceremony, or a peer's signature that endorses such
     /// a value. The `Topic` says which value it is, such as the operator's FROST commitments.
     Topic(Topic),
-    /// The sender's partial signatures over the given `SignedObject`: the deposits of one amount, the builder registrations, or the lock
-    /// hash.
+    /// The message carries the sender's partial signatures. The `SignedObject` says what they sign: the deposit messages for one deposit
+    /// amount, the builder registrations, or the cluster lock's hash.
     Signed(SignedObject),
     /// A dealer's secret shares.
     Shares,
     /// A message of a kind that a peer sends once for each validator. All such messages are kept; a newer one does not replace an older
     /// one.
     PerValidator,
-    /// The message is malformed, so its subject could not be determined.
+    /// The message is too malformed to tell what it is about.
     Unknown,
 }
 
@@ -65,8 +65,8 @@ pub struct OutgoingMessage {
     pub channel: Channel,
     /// What the message is about, such as secret shares or a broadcast on one topic.
     ///
-    /// Sending the message cancels the delivery of an earlier one with the same `to`, `channel` and `subject`. The exception is
-    /// `Subject::PerValidator`: those messages may be for different validators, so all are delivered.
+    /// If an earlier message with the same `to`, `channel` and `subject` has not been delivered yet, this one replaces it. Messages with
+    /// `Subject::PerValidator` never replace each other, because they may be for different validators.
     pub subject: Subject,
     /// The encoded message. On [`Channel::Shares`] it contains secrets.
     pub bytes: Zeroizing<Vec<u8>>,

@@ -17,7 +17,7 @@ use crate::charon::any::UNSIGNED_DATA_SET;
 use crate::charon::{PeerInfo, priorities, proto};
 use crate::phalanx::registrations;
 
-/// Decodes peer information, encodes it and decodes it again.
+/// Fuzzes the `PeerInfo` decoder. If `bytes` can be decoded, asserts that encoding and decoding the result again gives the same value.
 pub fn peer_info(bytes: &[u8]) {
     let Ok(info) = PeerInfo::decode(bytes) else { return };
     let _ = (info.is_supported(), info.reads_plural_contributions());

@@ -87,7 +87,7 @@ pub enum Reject {
     /// An unknown fork number.
     #[error("{0}")]
     Fork(#[from] UnknownFork),
-    /// An entry's content cannot be decoded.
+    /// A consensus-layer object in the message, such as an attestation or a block, cannot be decoded.
     #[error("{0}")]
     Content(#[from] DecodeError),
     /// Part of the message is not in any of its valid encodings. The string says which part.
@@ -108,18 +108,18 @@ pub enum Reject {
     /// A key ceremony message names the wrong operator as its recipient or sender.
     #[error("it is for share or peer {found}, not {expected}")]
     Addressee {
-        /// The recipient or sender that the rejected message names. A recipient is given as a share number (from 1), and a sender as a peer
-        /// position (from 0).
+        /// The operator that the rejected message wrongly names. For a wrong recipient, this is a key share number, counted from 1. For a
+        /// wrong sender, it is a peer position, counted from 0.
         found: u32,
-        /// The number that the message should have given: its actual recipient's share number (0 for a broadcast), or its actual sender's
-        /// peer position.
+        /// The operator that the rejected message should have named. For a wrong recipient, this is the real recipient's key share number,
+        /// or 0 for a broadcast. For a wrong sender, it is the real sender's peer position.
         expected: u32,
     },
-    /// A ceremony's signature set has an unknown value in its `slot` field. Ceremonies reuse that field as a tag for what was signed: the
-    /// lock hash, the registrations or the deposits.
+    /// A message with partial signatures from a key ceremony has an unknown value in its `slot` field. Key ceremonies have no slots, so
+    /// they reuse that field to say what was signed: the cluster lock's hash, the builder registrations or the deposits.
     #[error("slot {0} has no meaning in a DKG")]
     SignedSlot(u64),
-    /// The share index is not the sender's.
+    /// The message claims to come from a key share that does not belong to the peer that sent it.
     #[error("{0}")]
     Sender(#[from] BindFault),
     /// A peer's ranked lists of supported versions, protocols and block types claim to be from a node that is not their sender, or not in

@@ -1,6 +1,7 @@
 //! Binds partial signatures to their sender: a peer may only deliver signatures of its own share.
 //!
-//! Otherwise a peer could replay the signatures of others with altered unsigned fields and make the duty fail.
+//! A message with a partial signature also has fields that the signature does not cover. Without this rule, a peer could replay another
+//! node's message with those fields changed, and make the duty fail.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,12 @@ use qbft::PeerIndex;
 #[derive(Clone, Debug)]
 pub struct ShareMap<P>(BTreeMap<P, ShareIndex>);
 
-/// Why a peer could not be matched with a key share index, either when building a `ShareMap` or when checking a message's sender.
+/// An error about which key share belongs to which peer. It arises when building a `ShareMap`, or when checking that a message uses its
+/// sender's own share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindFault {
-    /// One of the participating peers has no valid key share index, so all its partial signatures would be lost.
+    /// A peer was given no key share index, or one outside the range 1 to 255, when the `ShareMap` was built. None of that peer's partial
+    /// signatures could then be accepted.
     #[error("a participant has no share index")]
     MissingShare,
     /// The sender is not one of the peers in the cluster or key ceremony.

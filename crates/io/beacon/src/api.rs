@@ -280,9 +280,12 @@ impl IndexedFailure {
 
 /// Whether an error message may mean that the beacon node is already importing the submitted block from the network.
 ///
-/// These messages are ambiguous. Lodestar also returns `REPEAT_PROPOSAL` for a conflicting block, and returns `duplicate column index` as
-/// soon as one column has arrived. Flashbots' relay returns `already delivered` for the later of two simultaneous requests, but also for a
-/// conflicting block. The specification's rules for a repeated block or sidecar do not compare block roots either.
+/// None of these messages proves that it has this block:
+///
+/// - Lodestar also returns `REPEAT_PROPOSAL` for a conflicting block.
+/// - Lodestar returns `duplicate column index` as soon as one data column has arrived.
+/// - Flashbots' relay returns `already delivered` for the later of two simultaneous requests, but also for a conflicting block.
+/// - The specification's rules for a repeated block or sidecar do not compare block roots.
 pub(crate) fn may_be_importing(message: &str) -> bool {
     const REPEATED: [&str; 6] = [
         "repeatproposal",

@@ -92,8 +92,8 @@ pub(crate) use validators::{Liveness, ValidatorList, ValidatorQuery};
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
-    /// Records which endpoint served this client's first result, by its position in the configuration. Set up by
-    /// [`noting_source`](Client::noting_source), and shared by that client's clones.
+    /// Lets a caller find out which beacon node a response came from. It stores the index of the endpoint that served the first successful
+    /// query after [`noting_source`](Client::noting_source), and is shared with clones. `None` if that method was not called.
     source: Option<Arc<OnceLock<usize>>>,
     /// The position of the only endpoint to query, if [`at`](Client::at) has selected one.
     only: Option<usize>,
@@ -115,12 +115,13 @@ pub(crate) struct Inner {
     metrics: ClientMetrics,
     ranking: watch::Sender<Ranking>,
     heads: Mutex<Heads>,
-    /// Whether the code that uses this client polls the endpoints and logs their health itself, as a running node does. Set by
-    /// `set_watched`.
+    /// Whether the caller polls the endpoints and logs changes in their health itself, as a running node does. If so, this client does not
+    /// log those changes. Set by `set_watched`.
     is_watched: AtomicBool,
     /// How strictly beacon nodes check our blocks before they broadcast them.
     validation: Mutex<RequestedValidation>,
-    /// The builders of the most recently produced blocks, newest first.
+    /// The builders of the blocks that were most recently requested through this client, newest first. A builder's URL is needed again when
+    /// the signed block is published.
     builders: Mutex<VecDeque<ChosenBuilder>>,
     /// The root of the most recently published block. A payload is submitted only after its block.
     published_block: watch::Sender<Root>,

@@ -45,7 +45,7 @@ pub enum Error {
     },
     /// Some items of a submitted list were rejected by every endpoint. Each of the other items was accepted by at least one endpoint.
     Rejected {
-        /// The name of the submission request.
+        /// The request's name as it appears in metrics and error messages.
         request: &'static str,
         /// The refused items, by their position in the submitted list.
         failures: Vec<IndexedFailure>,
@@ -143,13 +143,14 @@ pub enum Problem {
     NoExecution,
     /// The beacon node has the block, but its execution client has not verified it.
     Unverified,
-    /// The request or event stream was cancelled, because its endpoint is no longer ranked as preferred.
+    /// The request or event stream was cancelled, because its endpoint is no longer among those that are queried first
+    /// (`Ranking::preferred`).
     Demoted,
     /// The response is valid, but the caller hopes for a better one, so other endpoints are tried first. An example is a block header that
     /// is still optimistic.
     SecondBest,
-    /// This endpoint accepted a submission, but might not gossip it, because it is only a low-ranked fallback or lacks the chain head. None
-    /// of the better endpoints accepted the submission, so it counts as failed.
+    /// The submission may not have reached the network, because only unreliable endpoints accepted it. This endpoint is one of them: it is
+    /// a low-ranked fallback or lacks the chain head, so it might not gossip what it accepts.
     AcceptedInReserve,
     /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,

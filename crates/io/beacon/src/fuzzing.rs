@@ -17,8 +17,8 @@ pub struct Canned {
     pub headers: Vec<(&'static str, String)>,
     /// The response body.
     pub body: Bytes,
-    /// If true, genesis requests get a valid genesis instead of `body`, so that the endpoint passes the client's network check. If false,
-    /// they get `body` like every other request.
+    /// Whether the simulated beacon node appears to be on a known network. If true, genesis requests get a valid genesis, so that it passes
+    /// the client's network check. If false, they get the fixed response in `body`, like every other request.
     pub is_known: bool,
 }
 

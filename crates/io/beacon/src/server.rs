@@ -92,7 +92,7 @@ impl<B: Backend> Server<B> {
         }
     }
 
-    /// Returns the router, for use without a socket.
+    /// Returns the API's `axum` router, which can handle requests in-process without listening on a port.
     pub fn router(&self) -> axum::Router {
         routes::router(self.app.clone())
     }

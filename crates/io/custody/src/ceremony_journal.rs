@@ -151,7 +151,8 @@ impl CeremonyJournal {
     }
 }
 
-/// Derives the journal's cipher from its salt, the node's identity key and the optional passphrase.
+/// Derives the cipher that encrypts a key ceremony's crash recovery journal. The inputs are the journal's salt, the node's identity key and
+/// the optional passphrase.
 fn cipher_of(key: &NodeKey, passphrase: Option<&Passphrase>, salt: [u8; 32]) -> Aes256Gcm {
     let mut hash =
         Sha256::new().chain_update(LABEL).chain_update(salt).chain_update(key.to_bytes().as_slice());

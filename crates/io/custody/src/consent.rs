@@ -5,20 +5,23 @@ use bls::{PublicKey, ShareIndex, Signature};
 use cluster::{GroupKey, Lock, Signed};
 use eth::{SignedVoluntaryExit, Spec, VoluntaryExit};
 
-/// Messages that the operator has agreed to sign. Only [`given_by_operator`](Consent::given_by_operator) and
-/// [`signed_before`](Consent::signed_before) create this type.
+/// Voluntary exits, builder registrations or deposits that the operator has agreed to sign.
+///
+/// Only two functions create this type. [`given_by_operator`](Consent::given_by_operator) records a new approval.
+/// [`signed_before`](Consent::signed_before) carries over exits that the operator signed with its old key shares.
 #[derive(Debug)]
 pub struct Consent<M>(Vec<M>);
 
 impl<M: Clone> Consent<M> {
-    /// Declares that the operator has requested and confirmed these messages with a command on this machine.
+    /// Declares that the operator has approved signing `messages` (voluntary exits, builder registrations or deposits), by running and
+    /// confirming a command on this machine.
     ///
     /// `cargo xtask tidy` checks the callers against an allowlist of CLI commands. A running node never calls this function.
     pub fn given_by_operator(messages: &[M]) -> Consent<M> {
         Consent(messages.to_vec())
     }
 
-    /// The messages that may be signed. A signer returns its signatures in this order.
+    /// Returns the messages that the operator has agreed to sign. A signer returns its signatures in this order.
     pub fn messages(&self) -> &[M] {
         &self.0
     }

@@ -1,5 +1,6 @@
-//! An *envelope* holds encrypted partial signatures. Only the operator who has the envelope's secret key can read them. The nodes relay an
-//! envelope as if it were a list of signatures.
+//! An *envelope* holds partial signatures of voluntary exits, encrypted so that only one operator can read them and assemble the signed
+//! exits. It is packed into a list of signature-sized pieces, so that the nodes can relay it in the same message as unencrypted partial
+//! signatures.
 //!
 //! An envelope has three parts: a 4-byte length, a ciphertext of that length in the format of the `age` library, and zero padding. The
 //! padding makes the total a multiple of a signature's length.
@@ -15,7 +16,8 @@ use zeroize::Zeroizing;
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {
-    /// Generates a key pair for receiving encrypted partial signatures. Returns the secret key as text, to be stored in a file.
+    /// Generates a secret key, and returns it as text to be stored in a file. Other operators encrypt their partial exit signatures to its
+    /// public key, which `recipient` derives from it.
     pub fn generate() -> Zeroizing<String> {
         Identity::generate().to_string().expose_secret().to_owned().into()
     }
@@ -31,8 +33,8 @@ impl EnvelopeKey {
         self.0.to_public().to_string()
     }
 
-    /// Encrypts partial signatures so that only the owner of the public key `recipient` can read them. Returns `None` if `recipient` is not
-    /// a valid public key.
+    /// Encrypts partial exit signatures, so that only the owner of the public key `recipient` can read them and assemble the signed exits.
+    /// Returns `None` if `recipient` is not a valid public key.
     ///
     /// The result, an *envelope*, holds no signatures despite its type. It is the ciphertext, cut into signature-sized pieces so that the
     /// nodes can relay it like a list of signatures.

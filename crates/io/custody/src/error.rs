@@ -25,25 +25,25 @@ pub enum Error {
         /// The path of the existing file.
         path: PathBuf,
     },
-    /// A new ledger cannot be created, because an earlier ledger left its write-ahead log here. That log may hold the node's latest
-    /// signatures. The message advises moving the earlier ledger and its log away together.
+    /// A new slashing DB cannot be created, because an earlier one left its write-ahead log here. That log may hold the node's latest
+    /// signatures, so the operator should move the earlier DB and its log away together.
     LedgerLogLeft {
         /// The path of the leftover write-ahead log.
         path: PathBuf,
     },
     /// Another process has the ledger open.
     LedgerInUse {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
     },
     /// The file is not a Phalanx slashing protection database (a ledger).
     NotALedger {
-        /// The path of the file that was expected to be a ledger.
+        /// The path of the file that was expected to be a slashing protection database.
         path: PathBuf,
         /// Why the file is not a ledger.
         what: String,
     },
-    /// The ledger is damaged.
+    /// The slashing protection database is damaged.
     LedgerCorrupt {
         /// The ledger's path.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum Error {
     },
     /// The ledger was copied or restored without its write-ahead log.
     LedgerLogMissing {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
     },
     /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only. The message offers two fixes: shut the
@@ -63,42 +63,42 @@ pub enum Error {
     },
     /// The ledger was written by another release.
     UnknownSchema {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
         /// The file's schema version.
         found: i32,
         /// The latest schema version that this release knows.
         known: i32,
     },
-    /// The ledger belongs to another network.
+    /// The slashing protection database belongs to another Ethereum network.
     WrongNetwork {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
         /// The ledger's genesis validators root.
         found: Root,
         /// The node's genesis validators root.
         expected: Root,
     },
-    /// The ledger belongs to another cluster.
+    /// The slashing protection database belongs to another cluster: none of its validators is in this node's cluster lock.
     ForeignLock {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
         /// The hash of the cluster lock that the slashing protection database was last used with.
         recorded: Root,
     },
-    /// The slashing protection database belongs to an old cluster lock, and refuses to sign after the last epoch of that lock's key shares.
-    /// That limit would also stop the new lock's key shares, so they need their own database.
+    /// The slashing protection database belongs to key shares that a resharing has replaced. It stores their expiry epoch, and refuses all
+    /// signing after it. That would block the new key shares too, so they need their own database.
     OtherShares {
         /// The path of the slashing protection database that belongs to the old key shares.
         path: PathBuf,
-        /// The hash of the cluster lock that the ledger belongs to.
+        /// The hash of the cluster lock that lists the replaced key shares. The slashing protection database was last used with that lock.
         lock: Root,
         /// The epoch after which the old key shares expire. The database refuses to sign in any later epoch.
         last: Epoch,
     },
     /// The ledger's disk failed.
     LedgerDisk {
-        /// The ledger's path.
+        /// The path of the slashing protection database.
         path: PathBuf,
         /// SQLite's error.
         cause: rusqlite::Error,
@@ -142,7 +142,7 @@ pub enum Error {
     },
     /// A keystore is disabled in Lighthouse's `validator_definitions.yml`.
     Disabled {
-        /// The keystore.
+        /// The path of the keystore file that Lighthouse lists as disabled.
         path: PathBuf,
     },
     /// A directory has no keystores.
@@ -206,7 +206,7 @@ pub enum Error {
     },
     /// A secret is a validator's whole key instead of a key share.
     WholeKey {
-        /// The validator that the key belongs to.
+        /// The public key of the validator whose whole secret key was supplied instead of a key share.
         key: GroupKey,
     },
     /// A remote signer's address or certificates cannot be used.
@@ -216,7 +216,7 @@ pub enum Error {
         /// The reason, and what the operator can do.
         why: Explanation,
     },
-    /// An error about the content of a file.
+    /// Wraps an error about a file's content, and adds the file's path to it.
     InFile {
         /// The file's path.
         path: PathBuf,

@@ -112,9 +112,11 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns the slashing DB's permission (a permit) to sign the requested blocks and attestations. This is the second of two steps:
-    /// `CustodyHandle::permit` first records the messages on disk. This call writes nothing, and refuses any message that has not been
-    /// recorded.
+    /// Returns the slashing DB's permission to sign the blocks and attestations in `request`. Signing with a key share requires this
+    /// permission.
+    ///
+    /// Call `CustodyHandle::permit` first, which checks the messages and records them on disk. This method only looks up those records, and
+    /// refuses any message that has none.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
@@ -127,8 +129,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Replaces the set of slashed validators. The ledger permits nothing for these validators. The old set is discarded, so a beacon
-    /// node's mistake lasts only until the next report.
+    /// Sets the validators that a beacon node reports as slashed. The slashing DB refuses all their blocks and attestations. Each call
+    /// replaces the whole set, so a beacon node's mistake lasts only until the next call.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         (self.transport)(Request::SetSlashed(validators)).await;
     }
@@ -165,18 +167,18 @@ impl CustodyHandle {
         }
     }
 
-    /// Deletes the ledger's records that are no longer needed. Requests for signing permits have to wait during this call, so call it when
-    /// the node is idle.
+    /// Deletes the records that the slashing protection database no longer needs. Requests for permission to sign blocks and attestations
+    /// have to wait during this call, so call it when the node is idle.
     pub async fn compact(&self) {
         (self.transport)(Request::Compact).await;
     }
 }
 
-/// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
+/// Groups the indices of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map key is the signing root, plus a flag that is true for attestations and full blocks. The flag keeps a full block apart from its
-/// bare root (`Signed::BlockRoot`), which has the same signing root. A bare root must never be signed, because slashing protection cannot
-/// verify its slot.
+/// The map key is the signing root, and whether the slashing DB can check the message, as it can for attestations and full blocks. That
+/// flag keeps a full block apart from a bare block root (`Signed::BlockRoot`) with the same signing root. A bare root must never be signed,
+/// because its slot cannot be verified.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

@@ -11,13 +11,13 @@ use slashing::{Handover, Interchange, Ledger, Store};
 
 use crate::epoch_clock::EpochClock;
 
-/// A command that a ceremony sends to the ledger of the old key shares. Do not rename the variants, because their names are sent over the
-/// control socket.
+/// A command that a key ceremony sends to the slashing protection database of the key shares that it is replacing. Do not rename the
+/// variants, because their names are serialised and sent between processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// Confirm that no earlier key ceremony has begun to replace the key shares. Such a ceremony would have stored the last epoch in which
-    /// they may sign.
+    /// Check that no earlier key ceremony has begun to replace the key shares. The reply is `Reply::Refused` if the slashing protection
+    /// database already stores a last epoch in which they may sign, and `Reply::Done` otherwise.
     Unchanged,
     /// Report the latest epoch in which the key shares that are being replaced may have signed. The result is never before the current
     /// epoch.
@@ -25,11 +25,13 @@ pub enum Command {
     /// Make the slashing protection database refuse all blocks and attestations after this epoch, so that new key shares can safely take
     /// over.
     Promise(Epoch),
-    /// Undo [`Command::Promise`]: remove the epoch after which the slashing protection database refuses to sign.
+    /// Cancel the key shares' expiry, so that they may keep signing. This undoes [`Command::Promise`], which makes the slashing protection
+    /// database refuse to sign after a given epoch.
     Release,
 }
 
-/// The ledger's reply to a [`Command`]. The variants' names are sent over the control socket, so they must not change.
+/// The slashing protection database's reply to a [`Command`]. The variants' names are serialised and sent between processes, so they must
+/// not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -38,8 +40,8 @@ pub enum Reply {
     /// The command has succeeded, and any change is on disk. This is the reply to commands that return no value, such as setting or
     /// removing the last epoch in which the key shares may sign.
     Done,
-    /// [`Command::Promise`] could not make the key shares expire after the requested epoch, because they have already signed in a later
-    /// one. The field is the latest epoch in which they have signed.
+    /// [`Command::Promise`] asked that the key shares sign nothing after a given epoch, but they have already signed in a later one. The
+    /// field is the latest epoch in which they have signed.
     Late(Epoch),
     /// The command was refused, for this reason.
     Refused(String),
@@ -79,12 +81,12 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but for use once the cluster lock is proven to be replaced. The old key shares' expiry, the last epoch in which they
-/// may sign, is then permanent. Two commands differ:
+/// Like [`execute`], but for a node that has proof that the cluster has moved on to a new cluster lock. Its old key shares must stop
+/// signing for good, so two commands behave differently:
 ///
-/// - A request to remove the expiry (`Release`) reports success, but changes nothing.
-/// - A request to set it (`Promise`) fails with `Late` if the shares have signed after the requested epoch, even if that expiry or an
-///   earlier one is already stored.
+/// - `Release`, which normally cancels the shares' expiry, reports success but does nothing.
+/// - `Promise(epoch)`, which makes the shares expire after `epoch`, returns `Late` if they have already signed in a later epoch. `execute`
+///   skips that check if the same or an earlier expiry is already stored.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,

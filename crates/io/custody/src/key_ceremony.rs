@@ -15,8 +15,8 @@ use crate::{CeremonyJournal, Entry, Error, NodeShares, Passphrase};
 pub struct KeyCeremony {
     ceremony: Ceremony,
     journal: CeremonyJournal,
-    /// The new key shares that the ceremony has produced. They are moved here from the latest [`Output::Store`], so that the output exposes
-    /// no secret keys.
+    /// The secret key shares that the key ceremony has produced. They are moved here from [`Output::Store`], so that the caller can handle
+    /// that output without seeing secret keys.
     new_shares: NodeShares,
 }
 
@@ -63,14 +63,16 @@ impl KeyCeremony {
         self.journal.append(entries)
     }
 
-    /// Works like [`Ceremony::step`], but removes the key shares from an [`Output::Store`]. Call [`new_shares`](KeyCeremony::new_shares) to
-    /// get the shares.
+    /// Applies an input to the key ceremony and appends the outputs to `out`, like [`Ceremony::step`]. The new key shares are removed from
+    /// any request to save the result ([`Output::Store`]), so that the caller never sees the secret keys.
+    /// [`new_shares`](KeyCeremony::new_shares) returns them as an opaque value.
     pub fn step(&mut self, input: Input, out: &mut Vec<Output>) {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.step(input, produced));
     }
 
-    /// Works like [`Ceremony::resume`], but moves the new key shares out of any [`Output::Store`] and keeps them, so that the caller never
-    /// sees the secret keys. `new_shares` returns them as an opaque value.
+    /// Appends to `out` the actions that the caller must execute again after a restart (see [`Ceremony::resume`]). The new key shares are
+    /// removed from any request to save the result ([`Output::Store`]), so that the caller never sees the secret keys. `new_shares` returns
+    /// them as an opaque value.
     pub fn resume(&mut self, out: &mut Vec<Output>) {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.resume(produced));
     }
@@ -92,14 +94,14 @@ impl KeyCeremony {
         out.append(&mut produced);
     }
 
-    /// Returns the new key shares as an opaque [`NodeShares`]. [`Output::Store`] does not carry the shares, so that the secret keys are not
-    /// exposed.
+    /// Returns the new key shares as an opaque [`NodeShares`], which does not expose the secret keys. Call this to get the shares to save
+    /// when handling [`Output::Store`], which does not contain them.
     pub fn new_shares(&self) -> NodeShares {
         self.new_shares.clone()
     }
 
-    /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony. The lock may come from another operator.
-    /// The signatures of the operators' wallets are not checked.
+    /// Returns this node's new key shares, if the cluster lock `lock` is valid and is the result of this key ceremony. The lock may come
+    /// from another operator. The signatures that the operators made with their Ethereum wallets are not checked.
     pub fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
         // The node signatures in the lock prove that every operator has its shares. Locks before version 1.7 have no node signatures, so
         // refuse such locks.
@@ -131,7 +133,8 @@ impl KeyCeremony {
         self.ceremony.last_old_epoch()
     }
 
-    /// Whether this node has signed the cluster lock. If so, another operator may already hold the lock with all its signatures.
+    /// Whether this node has signed the new cluster lock, the file that describes the resulting cluster. If so, another operator may
+    /// already have finished the key ceremony, and depend on this node finishing too.
     pub fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }

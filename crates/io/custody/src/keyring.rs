@@ -161,7 +161,8 @@ impl Keyring {
     /// Returns the validator whose key share has this public key.
     ///
     /// # Errors
-    /// As [`add`](Keyring::add).
+    /// `share` is not the public key of one of this node's key shares, or is a validator's own public key. These are the same errors as for
+    /// [`add`](Keyring::add).
     pub fn validator_of(&self, share: &PublicKeyBytes) -> Result<GroupKey, Error> {
         self.validators.validator_of(share)
     }

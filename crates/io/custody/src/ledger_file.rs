@@ -28,7 +28,7 @@ use schema::{floor_to_columns, root_of, sql_number};
 
 use crate::Error;
 
-/// The network and the cluster that a ledger belongs to.
+/// The network and the cluster that a slashing protection database belongs to.
 #[derive(Clone, Debug)]
 pub struct Owner {
     /// The genesis validators root, which identifies the network.
@@ -53,7 +53,7 @@ pub struct SqliteStore {
     digest: Digest,
     validators: BTreeMap<GroupKey, Validator>,
     handover: Option<Handover>,
-    /// The ledger's contents, as read when the file was opened. They stay here until `load` takes them.
+    /// The slashing protection records, as read when the file was opened. They stay here until `Store::load` hands them to the caller.
     contents: Option<Contents>,
     added: Vec<GroupKey>,
     previous_lock: Option<Root>,
@@ -74,14 +74,12 @@ impl SqliteStore {
     /// Opens an existing slashing protection database for the network and cluster that `owner` describes. Adds any of `owner.validators`
     /// that are not in the file yet.
     ///
-    /// The file may have been used with another cluster lock of the same cluster, unless that lock's key shares are set to expire.
-    ///
     /// # Errors
     ///
     /// - The file is missing. To start without history, use [`create`](SqliteStore::create).
     /// - The file is not an intact slashing protection database, or belongs to another network, cluster or release.
-    /// - The file belongs to another cluster lock, and stores a last epoch in which that lock's key shares may sign
-    ///   ([`Error::OtherShares`]).
+    /// - The file was used with another cluster lock, and a resharing has set that lock's key shares to expire ([`Error::OtherShares`]).
+    ///   Without such an expiry, another lock of the same cluster is accepted.
     /// - Another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
@@ -124,7 +122,7 @@ impl SqliteStore {
         open::require_no_ledger_files(path)
     }
 
-    /// Whether a process has the ledger open now.
+    /// Whether a process currently has the slashing protection database at `path` open.
     pub fn is_in_use(path: &Path) -> bool {
         // The `.lock` file is beside the real ledger file, so resolve symbolic links.
         let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
@@ -136,7 +134,7 @@ impl SqliteStore {
         &self.path
     }
 
-    /// Returns the hash of the cluster lock that last used the ledger.
+    /// Returns the hash of the cluster lock that this slashing protection database was last used with.
     pub fn lock_hash(&self) -> Root {
         self.lock_hash
     }
@@ -147,7 +145,8 @@ impl SqliteStore {
         &self.added
     }
 
-    /// If opening the ledger moved it to a new cluster lock, returns the previous lock's hash.
+    /// Returns the hash of the cluster lock that the slashing protection database was used with before, if it has now been opened with a
+    /// different one. Otherwise returns `None`.
     pub fn previous_lock(&self) -> Option<Root> {
         self.previous_lock
     }
@@ -247,7 +246,8 @@ impl Drop for SqliteStore {
     }
 }
 
-/// The in-memory state that a transaction updates together with the file. A failed transaction leaves this state inconsistent, so the store
+/// The parts of the slashing protection database that are also kept in memory: its checksum, its validators, and the last epoch in which
+/// the key shares may sign. A transaction updates them together with the file. A failed transaction leaves them inconsistent, so the store
 /// is then marked as broken.
 struct State<'a> {
     digest: &'a mut Digest,

@@ -11,14 +11,15 @@ use slashing::{
 /// The maximum number of validators in one page of an export of the slashing protection database.
 const VALIDATORS: usize = 100;
 
-/// How much of each validator's history is read. The variants' names are sent over the control socket, so they must not change.
+/// How much of each validator's signing history is read from the slashing protection database. The variants' names are serialised and sent
+/// between processes, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Detail {
     /// Only the highest source epoch, target epoch and slot. That is enough for slashing protection, because an importer signs nothing
     /// below these values.
     Highest,
-    /// All records that the ledger keeps.
+    /// Every signed block and attestation that the slashing protection database keeps for the validator.
     All,
 }
 
@@ -34,7 +35,8 @@ pub struct PageRequest {
 /// One page of an export of the slashing protection database. It holds the signing histories of a range of validators, and the database's
 /// network.
 ///
-/// If new key shares are to replace the node's current ones, the page also holds the epoch after which the current ones expire.
+/// If new key shares are to replace the node's current ones, the database also stores the last epoch in which the current ones may sign.
+/// Every page then includes that epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The genesis validators root, which identifies the ledger's network.
@@ -60,8 +62,8 @@ impl Page {
         }
     }
 
-    /// Returns the last epoch in which this node's key shares may sign before new shares take over. Returns `None` if the slashing
-    /// protection database that this page was read from stores no such epoch.
+    /// Returns the last epoch in which this node's key shares may sign before new shares take over. Returns `None` if the exported slashing
+    /// protection database stores no such epoch.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

@@ -1,11 +1,12 @@
-//! The thread that owns the slashing ledger. All permits go through its one queue.
+//! The thread that owns the slashing protection database (the ledger). All requests for permission to sign a block or an attestation go
+//! through its one queue.
 //!
-//! After a failed write, the ledger closes itself. The thread reopens the file before the next request, so signing resumes when the disk
+//! After a failed write, the database closes itself. The thread reopens the file before the next request, so signing resumes when the disk
 //! works again.
 //!
-//! While the ledger was closed, its file may have been replaced by an older copy. So the thread remembers the highest epochs and slot that
-//! each validator has signed. It also remembers the last epoch in which the key shares may sign. The thread writes these values into the
-//! reopened ledger.
+//! While the database was closed, its file may have been replaced by an older copy. So the thread remembers the highest epochs and slot
+//! that each validator has signed. It also remembers the last epoch in which the key shares may sign, if one is set. The thread writes
+//! these values into the reopened database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
@@ -90,11 +91,14 @@ struct LedgerThread<S: Store, F> {
     /// For each validator, the highest epochs and slot that other processes have signed, such as an earlier run of this node. What this
     /// process has permitted is not included.
     inherited: Inherited,
-    /// The last epoch in which the key shares may sign, if a key ceremony has set one so that new shares can take over. This limit is
-    /// provisional, and can be removed if the change is abandoned.
+    /// The last epoch in which the key shares may sign, if a key ceremony has set one so that new shares can take over. It can be removed
+    /// again if that ceremony is abandoned.
     promised_handover: Option<Handover>,
-    /// The last epoch in which this node's key shares may sign, set once the cluster is known to have moved to a new cluster lock. It can
-    /// never be removed, unlike the provisional last epoch in `promised_handover`.
+    /// The last epoch in which this node's key shares may sign. It is set once the cluster is known to have moved on to a newer cluster
+    /// lock, and can never be removed.
+    ///
+    /// In contrast, `promised_handover` holds the provisional last epoch that a key ceremony sets, which can be removed if the ceremony is
+    /// abandoned.
     expiry: Option<Handover>,
     /// The validators for which the slashing protection database was missing signatures that this node has made, and which have not been
     /// reported to the caller yet. The next `fast_forward` call returns and clears them.
@@ -134,7 +138,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Present { slot, slots_per_epoch: self.clock.slots_per_epoch }
     }
 
-    /// Handles one message. If the caller no longer waits for the reply, the reply is dropped. The ledger still keeps what it has recorded.
+    /// Handles one request from the thread's queue. If the caller no longer waits for the reply, the reply is dropped, but any records that
+    /// the request wrote stay in the slashing protection database.
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
         // Pass the current slot to the ledger, because it rejects slots in the future.
@@ -210,14 +215,14 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         S::permit_to_sign(ledger, request)
     }
 
-    /// Updates the slashing DB with what peers have seen this node sign. `seen` holds each validator's highest signed epochs and slot,
-    /// which are first capped at one epoch in the future.
+    /// Brings the slashing DB up to date with what peers have seen this node sign. `seen` has each validator's highest signed source epoch,
+    /// target epoch and block slot. Values more than one epoch in the future are lowered to that limit.
     ///
-    /// Returns the validators for which either of these holds:
+    /// Returns the validators for which the DB was, or may be, out of date:
     ///
-    /// - The DB was missing a signature, because `seen` is higher than its records. It now refuses to sign at or below `seen`.
-    /// - The DB may be missing a source epoch, because its highest source is more than one epoch below its highest target. The caller
-    ///   should check whether any peer has seen a higher source.
+    /// - `seen` is higher than the DB's records. The DB now refuses to sign at or below `seen`.
+    /// - The DB's highest source is more than one epoch below its highest target, so an earlier call may have raised only the target. The
+    ///   caller should check whether any peer has seen a higher source.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -308,11 +313,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 
     /// Repairs a reopened slashing protection database, because its file may have been replaced by an older copy.
     ///
-    /// Writes back the highest epochs and slot that each validator has signed, which this thread remembers. Also writes back the last epoch
-    /// in which the key shares may sign, if there is one. Two fields can hold such an epoch:
-    ///
-    /// - `expiry` is permanent, because the cluster has moved to a new cluster lock.
-    /// - `promised_handover` is provisional, because the key ceremony that set it may still be abandoned.
+    /// Writes back the highest epochs and slot that each validator has signed, which this thread remembers. Also writes back any last epoch
+    /// in which the key shares may sign, whether it is permanent (`expiry`) or can still be removed (`promised_handover`).
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;

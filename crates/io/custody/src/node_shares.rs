@@ -32,8 +32,8 @@ impl From<Vec<SecretKey>> for NodeShares {
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {
-    /// Generates a *recovery key*: a key pair for encrypting the copies of this node's key shares that peers store. Returns the public key,
-    /// and the secret key as the bytes to write to a file.
+    /// Generates a *recovery key* pair. Peers store copies of this node's key shares, encrypted to the public key, so that a node restored
+    /// from a backup can recover its newer shares. Returns the public key, and the secret key as the bytes to write to a file.
     pub fn new_recovery_key() -> (String, Zeroizing<Vec<u8>>) {
         let identity = Identity::generate();
         (identity.to_public().to_string(), identity.to_string().expose_secret().as_bytes().to_vec().into())

@@ -34,8 +34,8 @@ pub trait Signer: Send + Sync + fmt::Debug {
     /// other messages.
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>>;
 
-    /// Signs messages whose first request is overdue. A remote signer opens a new connection, because all of its pooled connections may be
-    /// dead.
+    /// Requests the same signatures again while an earlier request for them is still pending and is taking too long. A remote signer opens
+    /// a new connection for this, because all of its pooled connections may be dead.
     fn sign_again(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
         self.sign(order)
     }
@@ -60,8 +60,8 @@ pub struct SigningOrder {
     until: Instant,
 }
 
-/// One message of a [`SigningOrder`], to be signed with a validator's key share. The fields are private, so the signing root always matches
-/// the message.
+/// One message in a batch to sign (a [`SigningOrder`]), with the validator whose key share is to sign it. The fields are private, so the
+/// signing root always matches the message.
 #[derive(Clone, Debug)]
 pub struct OrderedMessage {
     key: GroupKey,
@@ -129,11 +129,11 @@ impl OrderedMessage {
 /// One message for a key share to sign. The variants cover every kind of message that a key share ever signs.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// What a running node signs: a message for a duty, or a voluntary exit. [`Signed`] is the data to be signed, and contains no
+    /// A message for a validator duty, or a voluntary exit. Despite its name, [`Signed`] holds only the data to be signed, and no
     /// signature.
     Duty(Signed),
-    /// An execution payload that the proposer built itself. Remote signers need the whole payload, but [`Signed::Payload`] has only its
-    /// root.
+    /// An execution payload that the proposer built itself. This variant holds the whole payload, because remote signers need it. `Duty`
+    /// with a [`Signed::Payload`] would hold only the payload's root.
     Payload(OwnPayload),
     /// A registration with builders.
     Registration(ValidatorRegistration),
@@ -248,7 +248,8 @@ impl SigningOrder {
         self.until
     }
 
-    /// Splits this [`SigningOrder`] into one part per signer. Each part comes with the original positions of its messages.
+    /// Splits this batch of messages into one [`SigningOrder`] per signer. `signer_of` identifies the signer that holds a validator's key
+    /// share. Each part comes with the original positions of its messages.
     pub fn split<T: Ord>(
         self,
         signer_of: impl Fn(&GroupKey) -> T,
@@ -265,8 +266,8 @@ impl SigningOrder {
 }
 
 impl Message {
-    /// Returns whether signing this message needs the ledger's permit, the operator's consent, or neither (`None`). The `match` lists every
-    /// kind of message, so whoever adds a new kind has to make a decision here.
+    /// Returns what must happen before this message is signed: a slashing protection check, the operator's approval, or nothing (`None`).
+    /// The `match` lists every kind of message, so whoever adds a new kind has to make a decision here.
     pub(crate) fn required_authorization(&self) -> Option<NeedsAuthorization> {
         match self {
             Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {

@@ -1,10 +1,10 @@
-//! [`Custody`] owns a node's key shares and the thread of its ledger.
+//! [`Custody`] owns a node's key shares and the thread that runs its slashing protection database.
 //!
-//! A [`Request`] may come from an untrusted caller. No sequence of requests can obtain a slashable pair of signatures, an exit, or a
-//! signature after the key shares' last epoch.
+//! A [`Request`] may come from an untrusted caller. No sequence of requests can obtain a slashable pair of signatures or a signed exit. If
+//! the key shares have been set to expire after some epoch, no request can obtain a signature for a later block or attestation either.
 //!
-//! The privileged operations are methods of [`Custody`], and no request can trigger them. Only the *keeper*, the process that runs
-//! [`Custody`], calls these methods. The keeper does so on its own initiative, or to execute a command from its control socket.
+//! Privileged operations, such as removing that expiry, are methods of [`Custody`], and no request can trigger them. Only the process that
+//! holds the key shares calls these methods, on its own initiative or to execute a command from its control socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -25,8 +25,9 @@ use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
 use crate::request::{Denial, Point, ReducedMessage, Request, Response, Signatures};
 
-/// The privileged interface to a node's key shares and its slashing protection database (the ledger). The holder of this value supplies the
-/// chain spec. The holder can also set or remove the last epoch in which the shares may sign. Clones share the same state.
+/// The privileged interface to a node's key shares and its slashing protection database (the ledger). Unlike a `CustodyHandle`, it can set
+/// the chain spec from which signing roots are computed. It can also execute a key ceremony's commands, which set or remove the last epoch
+/// in which the shares may sign before new shares take over. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Custody {
     state: SharedState,
@@ -41,8 +42,8 @@ struct SharedState {
 }
 
 impl Custody {
-    /// Starts the ledger's thread. The ledger reads the current slot from `clock`, and refuses future slots. After a failure, the thread
-    /// calls `reopen` to open the ledger's file again.
+    /// Starts the thread that owns `ledger`, the slashing protection database. The database reads the current slot from `clock`, and
+    /// refuses future slots. After a failure, the thread calls `reopen` to open the database file again.
     pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> Custody
     where
         S: LedgerStore + Send + 'static,
@@ -63,8 +64,8 @@ impl Custody {
         Custody { state, handle }
     }
 
-    /// Sets the keyring and the chain for signing. The keyring can be empty now; keys added later are used too. Only the first call has an
-    /// effect.
+    /// Sets the key shares to sign with, and the chain spec from which signing roots are computed. `keyring` may still be empty, because
+    /// shares that are added to it later are used too. Only the first call has an effect.
     pub fn set_keyring_and_spec(&self, keyring: &NodeKeyring, spec: Arc<Spec>) {
         self.state.spec.get_or_init(|| spec);
         self.state.keyring.get_or_init(|| keyring.shared());
@@ -75,7 +76,8 @@ impl Custody {
         self.state.keyring.get().map(crate::Signer::validators).unwrap_or_default()
     }
 
-    /// Returns a handle that calls this `Custody` directly. A handle in another process has to send its requests over a socket instead.
+    /// Returns a handle through which code in this process can request signatures and slashing protection checks. It calls this `Custody`
+    /// directly, without the socket that another process would need.
     pub fn handle(&self) -> CustodyHandle {
         self.handle.clone()
     }
@@ -105,7 +107,7 @@ impl Custody {
         self.state.requests.closed().await;
     }
 
-    /// Closes the ledger. Unless the disk fails, this leaves a single ledger file and no write-ahead log.
+    /// Closes the slashing protection database. Unless the disk fails, this leaves a single database file and no write-ahead log.
     pub async fn close(&self) {
         self.state.request(Message::Close).await;
     }
@@ -204,10 +206,11 @@ impl SharedState {
 /// The blocks and attestations that the ledger allows to be signed, each with its validator and its signing root.
 type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
-/// Signs `message` for each permitted validator in `keys`. `root` is the message's signing root.
+/// Signs `message` with the key share of each validator in `keys` that may sign it. The others get `Denial::NotPermitted`. `root` is the
+/// message's signing root.
 ///
-/// A block or an attestation must be in `granted`, which holds the messages that the ledger has permitted. Any other message must be
-/// harmless: signing it cannot get a validator slashed, make it exit, or move funds.
+/// A block or an attestation is signed only if it is in `granted`, which holds the messages that the slashing protection database has
+/// approved. Any other message is signed only if it cannot get a validator slashed, make it exit, or move funds.
 fn sign_if_permitted(
     keyring: &Keyring,
     granted: &Granted,

@@ -1,6 +1,8 @@
-//! Signing a block or an attestation requires a [`SigningPermit`]. For key shares, it shows that the slashing protection database has
-//! recorded the message on disk. The database's ordinary approval, a [`Permit`], is not enough, because it may come from an in-memory
-//! database that loses its records at a restart.
+//! Signing a block or an attestation requires a [`SigningPermit`]. A key share gets one only after the slashing protection database has
+//! recorded the message on disk. Whole validator keys get theirs from `Keyring::permit_whole_keys` instead.
+//!
+//! The database's own result type, [`Permit`], is not enough to sign, because it may come from an in-memory database that loses its records
+//! at a restart.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Rejection, Request, Store};
@@ -27,8 +29,10 @@ pub struct SigningPermit {
 }
 
 impl SigningPermit {
-    /// Turns the slashing DB's verdicts, `permit`, into the permission that a signer requires. An approved message is kept only if
-    /// `may_sign` returns true for its validator. This lets a DB that does not write to disk withhold permission. All rejections are kept.
+    /// Converts the slashing DB's verdicts, `permit`, into the permission that a signer requires.
+    ///
+    /// The result allows signing a message only if the DB approved it and `may_sign` returns true for its validator. An in-memory DB always
+    /// returns false there, because it loses its records at a restart. The DB's rejections are copied unchanged.
     pub(crate) fn new(permit: &Permit, may_sign: impl Fn(&GroupKey) -> bool) -> SigningPermit {
         let granted = permit.granted().iter().filter(|item| may_sign(&item.key)).copied().collect();
         SigningPermit { granted, refused: permit.refused().to_vec() }
@@ -45,13 +49,15 @@ impl SigningPermit {
     }
 }
 
-/// A storage backend for a node's ledger. Each backend decides whether its records are durable enough to allow signing.
+/// A storage backend for a node's slashing protection database. A backend should allow signing only if its records survive a restart.
 pub trait LedgerStore: Store + Sized {
-    /// Returns permission to sign those blocks and attestations in `request` that the slashing protection database has already recorded on
-    /// disk. This method records nothing, so call `Ledger::permit` first to check and record them.
+    /// Returns permission to sign those blocks and attestations in `request` that the slashing protection database has recorded on disk.
+    ///
+    /// Call `Ledger::permit` first, to check and record the messages. Its result is not enough for signing, because it works with any
+    /// store, including one that loses its records at a restart.
     ///
     /// # Errors
-    /// [`Rejection::LedgerClosed`].
+    /// [`Rejection::LedgerClosed`] if an earlier write failed and the database has not been reopened.
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection>;
 }
 
@@ -65,8 +71,8 @@ impl LedgerStore for SqliteStore {
     }
 }
 
-/// An in-memory store loses its records at a restart, after which the node could sign a slashable message. So this store never allows a
-/// signature.
+/// An in-memory slashing protection database never grants permission to sign, because it forgets its records at a restart and could then
+/// allow a slashable message. It still reports which messages it rejects, for example to a test.
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection> {
         let verdicts = ledger.permit_again(request)?;

@@ -48,12 +48,12 @@ pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Rejection)>);
 /// and never has to parse a block.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum ReducedMessage {
-    /// The data that an attester signs. It is small, so it is sent in full.
+    /// An attestation's data. It is small enough to pass to the signer whole, unlike a block.
     Attestation(AttestationData),
     /// A block's header. The slot and the block root both follow from the header, so a caller cannot state a false slot.
     Block(BeaconBlockHeader),
-    /// Any other message, given by domain type, epoch and root. It is refused if a signature with that domain type could lose stake or move
-    /// funds.
+    /// A message that is neither an attestation nor a block, given by domain type, epoch and root. It is refused if a signature with that
+    /// domain type could lose stake or move funds.
     Other(DomainType, Epoch, Root),
 }
 
@@ -71,8 +71,12 @@ pub struct Signatures {
 pub enum Denial {
     /// The node has not loaded this validator's key share.
     NoShare,
-    /// The message is a block or an attestation that the ledger has not recorded. Exits, registrations and deposits are always denied with
-    /// this reason, because they need the operator's consent and are signed separately.
+    /// The message is one of these:
+    ///
+    /// - A block or an attestation that the slashing protection database has not approved and recorded.
+    /// - An exit, a builder registration or a deposit. These need the operator's approval, so they cannot be signed through this kind of
+    ///   request.
+    /// - A withdrawal credential change.
     NotPermitted,
 }
 
@@ -96,8 +100,8 @@ impl<'de> Deserialize<'de> for Point {
 }
 
 impl ReducedMessage {
-    /// Reduces a message to the fields that determine its signing root. Returns `None` for a registration or a deposit, which a running
-    /// node never signs.
+    /// Extracts the fields that determine the message's signing root, so that the process that holds the key shares can compute the root
+    /// without parsing a block. Returns `None` for a builder registration or a deposit, which a running node never signs.
     pub(crate) fn of(message: &Message, spec: &Spec) -> Option<ReducedMessage> {
         let other = |signed: &Signed| {
             let (purpose, epoch) = signed.purpose(spec);
@@ -141,10 +145,10 @@ impl ReducedMessage {
         }
     }
 
-    /// Whether the message may be signed without further checks.
+    /// Whether the message may be signed without further checks, because its signature cannot put stake or fees at risk.
     ///
-    /// Blocks and attestations need a record in the ledger. Exits, deposits, registrations and credential changes affect the stake or the
-    /// fees. All other messages are harmless.
+    /// False for blocks and attestations, which the slashing protection database must record first. Also false for exits, deposits, builder
+    /// registrations and withdrawal credential changes. True for all other messages.
     ///
     /// The match lists every domain, so that a new domain forces a decision here.
     pub(crate) fn is_harmless(&self) -> bool {

@@ -25,7 +25,7 @@ pub struct ShareDirectory<'a> {
 /// A decrypted key share, with its validator and its share index.
 #[derive(Debug)]
 pub struct SecretShare {
-    /// The validator.
+    /// The public key of the validator that this share belongs to.
     pub validator: GroupKey,
     /// The share's number.
     pub index: ShareIndex,

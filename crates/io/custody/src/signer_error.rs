@@ -15,7 +15,7 @@ pub enum SignerError {
     /// The message needs an approval that it does not have. A block or an attestation must first be recorded in the slashing protection
     /// database. An exit, a builder registration or a deposit needs the operator's consent, and is signed separately.
     NotPermitted {
-        /// The validator.
+        /// The public key of the validator for which signing was refused.
         key: GroupKey,
     },
     /// The remote signer cannot be reached, or broke the connection.
@@ -41,7 +41,7 @@ pub enum SignerError {
     UnknownKey {
         /// The signer's URL.
         signer: String,
-        /// The validator.
+        /// The public key of the validator whose key share the remote signer does not have.
         key: GroupKey,
     },
     /// The remote signer holds a validator's whole key instead of a key share.

@@ -112,8 +112,8 @@ fn describe(why: &CertificateError) -> String {
     }
 }
 
-/// Returns true if the certificate was rejected because it is marked as a CA, but used as an end-entity certificate. Such a certificate is
-/// within its validity period, because WebPKI checks that first.
+/// Returns true if the certificate was rejected because it is marked as a CA, but used as an end-entity certificate. A caller that accepts
+/// such a certificate anyway need not check its validity period, because WebPKI reports this error only after that check has passed.
 pub fn is_marked_as_authority(why: &CertificateError) -> bool {
     let CertificateError::Other(OtherError(why)) = why else { return false };
     matches!(why.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
@@ -212,7 +212,8 @@ impl ServerCertVerifier for Servers {
     }
 }
 
-/// Verifies the certificates of clients.
+/// A TLS server's verifier of client certificates. It accepts a certificate that is signed by one in `trusted`. It also accepts one that is
+/// itself in `trusted`, if it is self-signed or marked as a CA.
 #[derive(Debug)]
 struct Clients {
     trusted: Vec<CertificateDer<'static>>,

@@ -8,7 +8,7 @@ use url::Url;
 
 use crate::web;
 
-/// Maximum size of a JSON-RPC response.
+/// Maximum size of a JSON-RPC response, in bytes.
 const MAX_BYTES: usize = 64 * 1024;
 
 /// Maximum size of a transaction receipt, which contains all of the transaction's logs.

@@ -41,7 +41,8 @@ pub fn client(tls: Option<ClientConfig>) -> ClientBuilder {
         .user_agent(concat!("phalanx/", env!("CARGO_PKG_VERSION")))
 }
 
-/// Like [`client`], but uses the environment's [`proxy`] if the operator has enabled that. Never use it for signers or keys.
+/// Returns an HTTP client builder like [`client`], but with the [`proxy`] from the environment variables if the operator has passed
+/// `--use-proxy`. Never use it for remote signers or the keymanager API, whose requests must not go through a proxy.
 pub fn outward_client(tls: Option<ClientConfig>) -> ClientBuilder {
     proxy::enabled().fold(client(tls), ClientBuilder::proxy)
 }

@@ -31,7 +31,7 @@ pub fn enable() -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the environment's proxies are used.
+/// Whether `outward_client` uses an HTTP proxy. True if `--use-proxy` is on and the environment variables specify a proxy.
 pub fn is_enabled() -> bool {
     enabled().next().is_some()
 }

@@ -1,4 +1,4 @@
-//! Runs the retry and hedging policy of [`retry`] against a real clock.
+//! Runs the [`retry`] policy against a real clock. The policy retries failed requests, and hedges slow ones by sending a copy in parallel.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -29,7 +29,8 @@ impl Default for Retrier {
 }
 
 impl Retrier {
-    /// Registers a new request. The caller sends the first attempt immediately.
+    /// Adds a request to this endpoint's pending requests, and returns the handle that times its retries according to `policy`. This sends
+    /// nothing, so the caller must send the first attempt immediately.
     pub fn start(&self, policy: RetryPolicy) -> RetriedRequest<'_> {
         RetriedRequest { retrier: self, id: self.rule.lock().begin(policy, self.started.elapsed()) }
     }

@@ -16,7 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for requests that make the server decrypt keystores before it responds.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A function that describes a failed connection. The description mentions the proxy only for requests that may go through one.
+/// A function that turns a failed connection into an error message. Requests that may use an HTTP proxy pass `connection_failure`, which
+/// also mentions the proxy settings as a possible cause. Other requests pass `innermost`.
 type Cause = fn(&reqwest::Error) -> String;
 
 /// Sends a GET request and returns the response body, which may have at most `max_bytes`.
@@ -51,7 +52,8 @@ pub async fn get_as(token: Option<&str>, url: &Url, max_bytes: usize) -> Result<
     send_request(with_token(client(url, crate::client)?.get(url.clone()), token), max_bytes, innermost).await
 }
 
-/// Posts JSON with an optional bearer token and returns the response body, which may take minutes. Never uses a proxy.
+/// Posts JSON with an optional bearer token, and returns the response body. Meant for the keymanager API, so it never uses a proxy. The
+/// timeout is five minutes, because the server may decrypt keystores before it responds.
 ///
 /// # Errors
 /// The request fails or the response is too long. The message gives the cause and never contains the URL.

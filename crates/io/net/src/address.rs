@@ -60,8 +60,8 @@ pub fn ipv4_and_port(address: &Multiaddr) -> Option<(Ipv4Addr, u16)> {
     }
 }
 
-/// Returns the QUIC address with the same host and port as a TCP address. Returns `None` for a loopback address, where there is no router
-/// to traverse.
+/// Returns the QUIC address with the same host and port as a TCP address. Returns `None` for any other kind of address. Also returns `None`
+/// for a loopback address, where QUIC is not needed because there is no NAT to traverse.
 pub(crate) fn quic_twin(address: &Multiaddr) -> Option<Multiaddr> {
     if !is_dialable(address) || is_loopback(address) {
         return None;

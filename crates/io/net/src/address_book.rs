@@ -15,8 +15,8 @@ pub(crate) struct AddressBook {
     limit: usize,
     configured: BTreeMap<PeerIndex, Vec<Multiaddr>>,
     learned: BTreeMap<PeerIndex, Vec<Multiaddr>>,
-    /// The public address of each peer's latest direct connection. Needed because Charon and earlier releases do not announce address
-    /// changes.
+    /// The public address seen on each peer's latest direct connection. Peers that run Charon (Obol's distributed validator client) or an
+    /// earlier Phalanx release do not announce address changes, so their new address has to be observed.
     seen: BTreeMap<PeerIndex, Multiaddr>,
     /// Peers for which a learned address led to a node with the wrong peer ID. Their next TCP dial uses only their configured addresses, so
     /// that wrong addresses cannot keep them unreachable.
@@ -46,7 +46,7 @@ impl AddressBook {
         self.configured.insert(peer, addresses);
     }
 
-    /// Adds to a peer's configured addresses, up to the limit.
+    /// Adds to a peer's configured addresses. Once the peer has `self.limit` of them, further ones are ignored.
     pub(crate) fn add(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         let known = self.configured.entry(peer).or_default();
         for address in addresses.iter().map(without_identity).flat_map(each_family) {

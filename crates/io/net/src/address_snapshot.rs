@@ -32,13 +32,15 @@ pub struct PeerAddresses {
     pub rendezvous_point: Option<RendezvousPoint>,
 }
 
-/// An address at which this node has successfully dialled a peer that acts as a relay.
+/// The address of a cluster peer that acts as a libp2p circuit relay, through which a node outside the cluster can connect. This node has
+/// dialled the address successfully.
 #[derive(Clone, Debug)]
 pub struct RendezvousPoint {
     /// The relaying peer's multiaddr, ending in `/p2p/` and its peer ID.
     pub address: Multiaddr,
-    /// True if `address` is known to be reachable without hole punching, because a TCP dial from a newly allocated local port succeeded. A
-    /// dial from this node's listen port proves nothing, because hole punching uses that port too.
+    /// True if `address` is known to be reachable without hole punching, because this node connected to it over TCP from a newly allocated
+    /// local port. A connection from this node's listen port does not prove that, because hole punching may have opened the peer's NAT for
+    /// just that port.
     pub is_open: bool,
     /// True if the address is a host name or a public IP address.
     pub is_public: bool,
@@ -47,7 +49,7 @@ pub struct RendezvousPoint {
 /// The route that a connection to a peer takes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
-    /// A direct connection.
+    /// Straight to the peer, without a relay.
     Direct,
     /// Relayed through another node of the cluster.
     Peer(PeerIndex),

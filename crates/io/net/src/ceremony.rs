@@ -41,8 +41,9 @@ pub struct Config {
     pub host: HostConfig,
     /// The cluster definition's hash. Operators with a different hash are in a different ceremony.
     pub definition_hash: [u8; 32],
-    /// The session ID that binds announcements to this ceremony: the definition hash for key generation, or the lock hash for resharing
-    /// (docs/protocol/wire.md 6.3).
+    /// The session ID that is included in the signed digest of each broadcast, to bind the broadcast to this key ceremony
+    /// (docs/protocol/wire.md 6.3). It is the cluster definition's hash when generating new keys, or the current cluster lock's hash when
+    /// replacing the shares of existing keys.
     pub session: [u8; 32],
     /// The Charon protocol version, which all operators' nodes must share.
     pub charon_version: CharonVersion,
@@ -76,12 +77,13 @@ pub enum Event {
     Message(IncomingMessage),
     /// A peer aborted the ceremony.
     GaveUp {
-        /// The peer.
+        /// The peer that aborted the key ceremony.
         peer: PeerIndex,
         /// The reason that the peer gave.
         why: String,
     },
-    /// A peer is connected, but is in a different ceremony or in none. This node keeps retrying.
+    /// A peer is connected, but is running a different key ceremony (distributed key generation or resharing) or none. This node keeps
+    /// retrying.
     Refused {
         /// The peer. It is listed as a participant, but is running a different key ceremony or none.
         peer: PeerIndex,

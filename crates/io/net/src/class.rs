@@ -48,8 +48,8 @@ const SHARED: [(Class, Encoding, &str); 4] = [
 ];
 
 impl Encoding {
-    /// Returns whether `protocol` uses Charon's encoding or Phalanx's own. Returns `None` unless it is one of the protocols in `SHARED`,
-    /// which send many messages on one long-lived stream.
+    /// Returns the encoding that `protocol` uses, if it is one of the protocols that send many messages on one long-lived stream
+    /// (`SHARED`). Returns `None` for any other protocol.
     pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Encoding> {
         let (_, encoding, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
         Some(encoding)
@@ -102,7 +102,7 @@ impl Class {
         SHARED.into_iter().filter(move |(class, ..)| *class == self).map(|(.., id)| StreamProtocol::new(id))
     }
 
-    /// Returns the protocol for a stream that carries a single message in `encoding`.
+    /// Returns the libp2p protocol for sending a single message of this kind, in `encoding`, on a stream of its own.
     pub(crate) fn protocol_in(self, encoding: Encoding) -> StreamProtocol {
         if encoding == Encoding::Fast
             && let Some(shared) = self.shared_protocols().next()

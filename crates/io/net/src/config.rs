@@ -20,8 +20,8 @@ pub struct Config {
     /// The cluster's lock hash, which is sent to peers.
     pub lock_hash: [u8; 32],
     /// A hash that identifies the cluster's key shares. A node with a different hash belongs to another cluster, even if the operators are
-    /// the same. The hash stays the same when validators are added, so that the nodes stay connected while they adopt the new lock one at a
-    /// time.
+    /// the same. Only the first validator's public key shares are hashed, so adding validators does not change the hash. The nodes
+    /// therefore stay connected while they adopt the new cluster lock one at a time.
     pub key_shares: [u8; 32],
     /// The public keys of the cluster's validators. In a bundle of partial signatures, a validator from this list is identified by just a
     /// few bytes. Any other validator is identified by its full public key.
@@ -40,8 +40,8 @@ pub struct HostConfig {
     pub me: PeerIndex,
     /// All operators, ourselves included, by ascending index.
     pub peers: Vec<PeerConfig>,
-    /// The listen addresses, in addition to those that `listeners.rs` adds. Port 0 lets the system choose. If empty, the host only dials
-    /// out.
+    /// The configured listen addresses. The host also listens on the QUIC variants of the non-loopback TCP addresses, and on both IPv4 and
+    /// IPv6 if such an address is `0.0.0.0` or `::`. Port 0 lets the system choose. If empty, the host only dials out.
     pub listen: Vec<Multiaddr>,
     /// The public addresses of this node, which it announces to peers.
     pub external: Vec<Multiaddr>,
@@ -75,12 +75,12 @@ pub(crate) enum Purpose {
     /// The host belongs to a running node. The value is a hash of the public key shares in the cluster lock. All nodes of a cluster have
     /// the same hash, and it changes when the keys are reshared.
     Cluster([u8; 32]),
-    /// Runs a key ceremony.
+    /// The host connects the participants of a key ceremony, in which the operators jointly generate or reshare keys.
     Ceremony,
     /// The host connects the creator of a new cluster with the invited operators, while they join that cluster.
     Joining,
-    /// The host connects to a cluster's running nodes from outside, for example for a joining operator's key ceremony. It may use only the
-    /// streams that those nodes have set aside for that task (a `Subprotocol`), not the duty protocols.
+    /// The libp2p host is not part of the cluster, but connects to its running nodes for one task, such as a joining operator's key
+    /// ceremony. It may use only that task's protocols (its `Subprotocol`), not those for validator duties.
     Guest,
     /// The host connects briefly to running nodes, to ask whether the cluster has moved to a newer cluster lock than this node's. It can
     /// only send such queries, and cannot use the duty protocols. Its connections are logged only at debug level.
@@ -104,11 +104,11 @@ impl Purpose {
         }
     }
 
-    /// Returns true if the peer's libp2p host is used for something incompatible with ours. For example, it runs a key ceremony while ours
-    /// runs a node. If ours only uses a side channel to running nodes (`Guest` or `Visit`), any running node is compatible.
+    /// Returns true if the peer's process is doing a job that is incompatible with ours, such as running a key ceremony while we run a
+    /// node. `Guest` and `Visit` exist to contact running nodes, so they are compatible with any of those.
     ///
-    /// Phalanx announces what a host is used for in the `protocol_version` of libp2p's identify message. Returns false for other software,
-    /// which does not.
+    /// `protocol_version` comes from the peer's libp2p identify message, where Phalanx announces the job. Other software does not announce
+    /// it, so the result is then false.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
         let runs_cluster = announced_shares(protocol_version).is_some();
         let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster;
@@ -125,9 +125,8 @@ pub struct OtherShares {
     /// The peers whose announced hash of the cluster's public key shares differs from this node's, each with the first 8 bytes of that
     /// hash. A peer is removed from this map once it connects with a matching hash.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// The peers that have run a second node with other key shares, beside the one that works with this node. This happens if an operator
-    /// runs both the old and the new node after a resharing. The value identifies the other shares: it is the first 8 bytes of the hash of
-    /// their public keys.
+    /// The peers that have run two nodes at once: one with the same set of key shares as this node, and one with another set. An operator
+    /// may do this after a resharing. Each value identifies the other set by the first 8 bytes of the hash of its public keys.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 

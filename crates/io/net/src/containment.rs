@@ -22,7 +22,7 @@ pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Option<T> {
     CONTAINED.sync_scope((), || catch_unwind(AssertUnwindSafe(work)).ok())
 }
 
-/// Marks a task that serves one stream or connection as contained, so that its panic does not stop the node.
+/// Wraps a task that serves one stream or connection, so that a panic in it ends only that task. A panic in any other task stops the node.
 pub(crate) fn contained<F: Future>(task: F) -> impl Future<Output = F::Output> {
     CONTAINED.scope((), task)
 }

@@ -23,7 +23,8 @@ pub(crate) struct Decoder {
     pub(crate) event_queues: EventQueues,
     pub(crate) metrics: Metrics,
     codec: Arc<Codec>,
-    /// One rate limiter per peer and class. Its lock is held while a message is decoded, so a peer occupies at most one thread per class.
+    /// One rate limiter per peer and kind of message (`Class`). Its lock is held while a message is decoded, so a peer occupies at most one
+    /// thread per kind.
     limiters: BTreeMap<(PeerIndex, Class), Arc<Mutex<RateLimiter>>>,
 }
 
@@ -38,8 +39,8 @@ pub(crate) struct Decoder {
 const QUERIES_PER_SECOND: u32 = 4;
 const QUERY_BURST: u32 = 32;
 
-/// Messages up to this many bytes are decoded inline, not on another thread. They hold at most fifteen signatures, which take less than a
-/// millisecond.
+/// Messages up to this many bytes are decoded inline, not on another thread. They hold at most fifteen signatures, so decoding takes less
+/// than a millisecond.
 const SMALL: usize = 2 << 10;
 
 impl Decoder {

@@ -34,7 +34,7 @@ pub enum Event {
     /// A message of the fast protocol, which Phalanx nodes use among themselves instead of Charon's. The message has no signature. The
     /// libp2p connection authenticates its sender.
     Message {
-        /// The peer that sent it.
+        /// The peer that sent `message`.
         from: PeerIndex,
         /// The decoded message, in the protocol that only Phalanx nodes use.
         message: PeerMessage,
@@ -46,7 +46,7 @@ pub enum Event {
         /// The peer's partial signatures for one duty, by validator. They are not verified yet.
         set: PartialSet,
     },
-    /// Builder registrations that the peer uses instead of those in the lock, not yet verified.
+    /// A peer sent the builder registrations that it uses instead of those in the cluster lock. Their signatures are not verified yet.
     Registrations {
         /// The peer that sent the registrations.
         from: PeerIndex,
@@ -70,7 +70,7 @@ pub enum Event {
     },
     /// A peer sent unsolicited peer information, as it does when its ability to sign changes.
     PeerAnnouncement {
-        /// The peer that sent `info` without being asked.
+        /// The peer that sent this unsolicited update about itself.
         peer: PeerIndex,
         /// What the peer reports about itself.
         info: PeerInfo,
@@ -80,10 +80,10 @@ pub enum Event {
     WatermarkQuery {
         /// The peer that is checking whether its own slashing DB is out of date.
         from: PeerIndex,
-        /// Identifies the peer's process, and says whether it wants its *watermarks*: the highest epochs and slot that this node has seen
-        /// it sign.
+        /// The peer's query. It may ask for *watermarks*: the highest attestation epochs and block slot that this node has seen the peer
+        /// sign. It also has the ID of the sending process, so that this node can tell if the peer's node was started twice.
         query: WatermarkQuery,
-        /// The handle for sending the response.
+        /// The handle for sending this node's response to `query`.
         responder: WatermarkResponder,
     },
     /// A peer violated a protocol.
@@ -101,7 +101,8 @@ pub enum Event {
 pub struct WatermarkResponder(pub(crate) oneshot::Sender<WatermarkReply>);
 
 impl WatermarkResponder {
-    /// Sends the response, unless the peer has stopped waiting.
+    /// Responds to a peer's query for the highest epochs and slot that this node has seen that peer sign. Does nothing if the peer has
+    /// stopped waiting.
     pub fn send(self, reply: WatermarkReply) {
         let _ = self.0.send(reply);
     }
@@ -155,7 +156,8 @@ impl EventQueues {
         (EventQueues(senders), EventReader(event_reader))
     }
 
-    /// Queues the event; waits while the queue is full.
+    /// Adds the event to the queue for this peer and kind of message, and waits while that queue is full. `reserved` counts the message
+    /// against the limit on bytes buffered for the peer, until the event is passed on to the node.
     pub(crate) async fn send(
         &self,
         peer: PeerIndex,

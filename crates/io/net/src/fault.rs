@@ -19,7 +19,7 @@ pub enum PeerFault {
     /// The peer opened a stream, but its message did not arrive in time.
     #[error("{}: the message did not arrive within the receive deadline", .0.name())]
     Stalled(Class),
-    /// The peer sent more messages than this node could handle in time, so the message was dropped.
+    /// The peer sent more messages of this kind (`Class`) than this node could handle in time, so one was dropped.
     #[error("{}: too many messages to handle in time", .0.name())]
     Overrun(Class),
     /// This node rejected a peer's whole message, because it failed decoding or verification.
@@ -35,9 +35,9 @@ pub enum PeerFault {
     Entry {
         /// The kind of message that contained the rejected entry.
         class: Class,
-        /// The validator key of the rejected partial signature, as the peer sent it but truncated for display.
+        /// Identifies the rejected partial signature by its validator's public key, as the peer sent it but truncated for display.
         entry: String,
-        /// Why the entry was rejected.
+        /// Why the partial signature was rejected.
         reject: Reject,
     },
     /// Decoding panicked. This is a Phalanx bug that the peer's message triggered.

@@ -87,8 +87,8 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    /// The message's reservation in the peer's byte budget. It is dropped once the message has been handled, or once the node has taken the
-    /// message from its inbound queue.
+    /// A guard that counts this message against the limit on bytes buffered for its sender. If the message is queued for the node, the
+    /// guard is held until the message leaves that queue. Otherwise it is held until the message has been handled.
     pub(crate) reserved: OwnedSemaphorePermit,
 }
 

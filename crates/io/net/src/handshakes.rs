@@ -40,11 +40,12 @@ enum Source {
     /// An unknown sender over QUIC or a relay. Its address or identity is unverified and costs nothing to forge. So all unknown QUIC
     /// senders share one limit on pending handshakes, and all unknown relayed senders share another.
     Unproved { is_relayed: bool },
-    /// A connection from a cluster peer's known IPv4 address or IPv6 /64 network. QUIC and TCP handshakes are counted separately, because a
-    /// QUIC sender's address can be forged. Forged packets could otherwise fill this address's limit and evict the peer's real TCP
-    /// handshake.
+    /// A connection from a cluster peer's known IPv4 address or IPv6 /64 network. Each such address has a limit on pending handshakes,
+    /// separately for QUIC and TCP. A QUIC sender's address can be forged, so with a shared limit, forged packets could evict the peer's
+    /// real TCP handshake.
     PeersAddress { address: IpAddr, is_quic: bool },
-    /// A relayed connection that comes from this peer, according to the relay.
+    /// An inbound relayed connection from the cluster peer with this ID. The ID is only the relay's claim, because the handshake has not
+    /// authenticated it yet.
     PeersCircuit(PeerId),
 }
 

@@ -170,8 +170,8 @@ impl Host {
         self.send(Class::Consensus, self.recipients(to), vote, expires);
     }
 
-    /// Queues a message, and retries it until `expires`. The message exists only in Phalanx's own fast protocol, so recipients that use
-    /// Charon's protocol are skipped.
+    /// Queues a message, and retries it until `expires`. Charon's protocol has no equivalent of a `PeerMessage`, so recipients that use
+    /// Charon's protocol instead of Phalanx's own are skipped.
     pub fn send_message(&self, to: To, message: &PeerMessage, expires: Instant) {
         self.send(Class::Consensus, self.recipients(to), Content::Message(message.clone()), expires);
     }
@@ -185,7 +185,8 @@ impl Host {
         self.send(Class::Partials, self.recipients(to).filter(reads), partials, expires);
     }
 
-    /// Queues fully signed builder registrations, for Phalanx nodes only. They are retried until `expires`.
+    /// Queues fully signed builder registrations, and retries them until `expires`. Only Phalanx supports this protocol, so peers that run
+    /// other software are skipped.
     pub fn send_registrations(
         &self,
         to: To,

@@ -38,19 +38,21 @@ const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 /// The size limits for queries and responses while joining a new cluster. A query is small: it holds a node record and a few network
 /// addresses. A response can be large: the Ethereum addresses for 65,536 validators take half of its limit.
 const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 16 << 20 };
-/// How many maximum-size queries from one peer can be read concurrently.
+/// Sets the limit on bytes buffered for one peer's incoming requests (`Query`): there is room for this many requests of the maximum size.
 const PARALLEL: usize = 8;
-/// Timeout for a query and its response.
+/// Timeout for one request and its response, such as an invited operator's request to the creator of a new cluster.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The sustained number of queries per second that one peer may send. `BURST` is how many it may send at once.
+/// The rate limit on one peer's requests, such as an invited operator's requests to the creator of a new cluster: `PER_SECOND` on average,
+/// and up to `BURST` at once.
 const PER_SECOND: u32 = 5;
 const BURST: u32 = 20;
-/// Maximum number of queries waiting for the node to handle them.
+/// Maximum number of requests from peers (`Query`) that have been received and are waiting to be handled.
 const MAX_QUEUED_QUERIES: usize = 64;
 /// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
 
-/// The size limits, in bytes, for the requests (queries) and responses that this module's `Host` reads from its peers.
+/// The size limits, in bytes, for request-response exchanges with peers, such as those between an invited operator and the creator of a new
+/// cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryLimits {
     /// Maximum size of a query from a peer.
@@ -92,7 +94,7 @@ impl Query {
 /// The reason why a query got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    /// No connection has been established yet.
+    /// The query could not be sent, because this host has not connected to any peer since it started.
     #[error("the node is unreachable")]
     Unreachable,
     /// A connection was established at some point, but the query got no response. The peer may have closed the connection, rejected the
@@ -108,7 +110,8 @@ impl Drop for Host {
 }
 
 impl Host {
-    /// Starts listening, and dials the peers whose addresses are known. Returns the host and a receiver for their queries.
+    /// Starts listening, and dials the peers whose addresses are known. Returns the host and a receiver for the requests that peers send to
+    /// it, such as an invited operator's request to join a new cluster.
     ///
     /// # Errors
     /// As [`ceremony::Host::start`](crate::ceremony::Host::start).
@@ -176,8 +179,8 @@ impl Host {
         &self.listening
     }
 
-    /// Returns the currently connected peers. If this host uses a side channel on the connections of running nodes
-    /// (`HostConfig::subprotocol`), a connected peer may not have opened its end of that channel yet.
+    /// Returns the currently connected peers. If this host borrows the connections of a running node (`HostConfig::subprotocol`), a peer is
+    /// listed even if it is not ready for this host's protocols yet.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.connected.borrow().keys().copied().collect()
     }
@@ -232,13 +235,15 @@ impl Host {
     }
 }
 
-/// Returns a byte budget with room for `frames` frames of `bytes` bytes each.
+/// Returns a limit on the bytes buffered while reading from a peer, with room for `frames` frames of `bytes` bytes each.
 fn budget(bytes: usize, frames: usize) -> Budget {
     Budget::new(frames * bytes.max(1).next_multiple_of(BUDGET_UNIT))
 }
 
-/// Sets `was_connected` once any peer connects, and never clears it. A node that rejects this one closes the connection immediately, so the
-/// flag is needed to tell a rejection from an unreachable node.
+/// Sets `was_connected` once any peer connects, and never clears it.
+///
+/// A peer that rejects us accepts the connection and closes it immediately. Without the flag, that would look the same as a peer that was
+/// never reached.
 async fn track_connections(
     mut connected: watch::Receiver<ConnectedPeers>,
     was_connected: Arc<AtomicBool>,

@@ -50,7 +50,8 @@ pub struct Limits {
     /// Maximum bytes in each send queue. There is one queue per peer and kind of message (`Class`). A consensus message's size includes the
     /// proposed values, such as blocks, whose hashes it contains. When the queue is full, the message that expires first is dropped.
     pub outbox_bytes: usize,
-    /// The maximum number of messages sent in parallel, per peer and message class.
+    /// The maximum number of messages sent in parallel to one peer. It applies separately to each kind of message, such as consensus
+    /// messages or partial signatures.
     pub parallel_sends: usize,
     /// The sustained rate limit on one peer's incoming messages. It applies separately to each kind of message (`Class`), such as consensus
     /// messages or partial signatures. Every 64 KiB counts as an extra message.
@@ -64,8 +65,8 @@ pub struct Limits {
     pub redial_first: Duration,
     /// The maximum backoff between redials.
     pub redial_cap: Duration,
-    /// For this long after startup, a cluster's host redials at short intervals. When the cluster switches to a new lock, all nodes restart
-    /// at about the same time, and must find each other before the next duty.
+    /// For this long after startup, a node redials its cluster peers at short intervals. After a cluster change, all nodes restart with the
+    /// new cluster lock at about the same time, and must find each other before the next duty.
     pub eager_start: Duration,
     /// The window in which several new connections to a peer count as a simultaneous dial by both sides. If the peer opens another
     /// connection after this window, it has restarted, because a connected peer does not dial.

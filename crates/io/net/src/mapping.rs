@@ -37,7 +37,7 @@ pub enum Mapping {
     /// No request was sent, or no router responded.
     #[default]
     None,
-    /// The node can be reached at the router's public address.
+    /// The local router forwards the node's P2P port, so the node can be reached at the router's public address.
     Open {
         /// The router's public IP address.
         ip: Ipv4Addr,
@@ -55,7 +55,7 @@ pub enum Mapping {
 }
 
 impl Mapping {
-    /// Returns the public addresses at which the mapping makes this node reachable.
+    /// Returns the public addresses that the local router forwards to this node. Empty unless `self` is `Open`.
     pub(crate) fn addresses(&self) -> Vec<Multiaddr> {
         let Mapping::Open { ip, tcp, udp } = *self else { return Vec::new() };
         let quic = udp.map(|port| Transport::Quic.address((ip, port).into()));
@@ -99,8 +99,8 @@ impl PortMapping {
     /// Starts asking the router to forward the node's P2P port, taken from `listen`, to this machine. Sends nothing if `listen` is empty or
     /// has only loopback addresses.
     ///
-    /// Call this before libp2p starts listening. Otherwise the automatically added QUIC port is already in use, so it is taken for another
-    /// program's and is not forwarded.
+    /// Call this before libp2p starts listening. The UDP port of the same number, which the node adds for QUIC, is forwarded only if it is
+    /// still free. Once libp2p has bound that port, it looks as if another program were using it.
     pub fn start(listen: &[Multiaddr]) -> PortMapping {
         let all =
             listen.iter().cloned().chain(extras(listen).into_iter().filter(|extra| try_port(extra).is_ok()));

@@ -1,4 +1,4 @@
-//! The connection layer, which keeps a host connected to all its peers. Both cluster hosts and ceremony hosts use it.
+//! The connection layer, which keeps a libp2p host connected to all its peers. Both running nodes and key ceremonies use it.
 
 mod announcing;
 mod batched;
@@ -50,8 +50,8 @@ pub(crate) struct Mesh {
     /// Send a peer's index here to have that peer dialled soon. Requests are ignored if this `Mesh` borrows a running node's connections,
     /// because that node does the dialling.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
-    /// Receives a peer's index whenever a connection reaches a process that has the peer's identity key but is doing something else. For
-    /// example, a key ceremony may reach an operator's running node instead of that operator's ceremony.
+    /// Receives a peer's index whenever a connection reaches the wrong one of that operator's processes, which all have the same libp2p
+    /// peer ID. For example, a key ceremony may reach the operator's running node instead of their key ceremony process.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
     /// The peers whose announced hash of the cluster's public key shares differs from this node's. Either they or this node have outdated
     /// shares, but the hash does not show which.
@@ -62,8 +62,12 @@ pub(crate) struct Mesh {
     pub(crate) carrier: Carrier,
 }
 
-/// The capacity of the channels to and from the task that drives the swarm. If a channel is full, dial requests and `Mesh::other_programs`
-/// notifications are dropped, and other requests wait.
+/// The capacity of the channels to and from the task that drives the swarm.
+///
+/// If a channel is full, the sender waits, except that two kinds of message are dropped:
+///
+/// - dial requests;
+/// - reports that a dial reached another process with the peer's ID, such as its node instead of its key ceremony (`Mesh::other_programs`).
 const REQUESTS: usize = 16;
 
 /// Keeps all peers connected until shutdown. Starts a new libp2p swarm, unless `host.subprotocol` supplies the connections of a node that

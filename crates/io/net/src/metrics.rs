@@ -100,7 +100,7 @@ pub(crate) struct Client {
 pub struct PeerReading {
     /// Whether the peer is connected and the latest ping succeeded.
     pub responds_to_pings: bool,
-    /// The peer's clock minus this node's; 0 while that is unknown.
+    /// The peer's clock minus this node's, in seconds. It is 0 while the offset is unknown.
     pub clock_offset_s: f64,
     /// The total round-trip time of all successful pings in seconds, and their count.
     pub round_trips: (f64, u64),

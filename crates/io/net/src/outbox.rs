@@ -73,7 +73,8 @@ impl Outbox {
         dropped
     }
 
-    /// Takes the message that expires first. Also returns how many messages had expired.
+    /// Discards the messages whose deadline for sending has passed, and takes the remaining one with the earliest deadline. Also returns
+    /// how many were discarded.
     pub(crate) fn pop(&self, now: Instant) -> (Option<QueuedMessage>, u64) {
         let mut queue = self.queue.lock();
         let expired = queue.drop_expired(now);

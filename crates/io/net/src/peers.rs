@@ -24,7 +24,7 @@ pub struct ListenError {
     pub what: &'static str,
     /// The flag that sets the address.
     pub flag: &'static str,
-    /// The address.
+    /// The address that could not be bound.
     pub address: SocketAddr,
     /// The system's error.
     pub cause: io::Error,

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
-/// The token bucket of one peer and message class.
+/// A token bucket that limits the rate of one kind of message from one peer, such as consensus messages or partial signatures.
 pub(crate) struct RateLimiter {
     per_second: u32,
     burst: u32,
@@ -17,7 +17,7 @@ pub(crate) struct RateLimiter {
     full_at: Instant,
 }
 
-/// A message costs one token, plus one for each multiple of this size.
+/// A message takes one token from the rate limiter's bucket, plus one more for every full multiple of this many bytes in its size.
 const BYTES_PER_TOKEN: usize = 64 << 10;
 
 impl RateLimiter {
@@ -26,7 +26,8 @@ impl RateLimiter {
         RateLimiter { per_second: per_second.max(1), burst, full_at: now }
     }
 
-    /// Takes the tokens for a message of `bytes`. Returns how long the message has to wait.
+    /// Takes the tokens for a message of `bytes` bytes: one, plus one for each full `BYTES_PER_TOKEN`. Returns how long the message has to
+    /// wait before it may be handled.
     pub(crate) fn take(&mut self, bytes: usize, now: Instant) -> Duration {
         let cost = 1 + u32::try_from(bytes / BYTES_PER_TOKEN).unwrap_or(u32::MAX - 1);
         self.full_at = self.full_at.max(now) + self.worth(cost);

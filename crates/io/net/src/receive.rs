@@ -114,7 +114,8 @@ impl MessageReceiver {
         Ok(())
     }
 
-    /// Reads a message before `deadline`. The message counts towards the peer's byte budget until it is dropped.
+    /// Reads a message before `deadline`. The message counts against the limit on bytes buffered for the peer for as long as the returned
+    /// value's `reserved` guard is held.
     async fn read(
         &self,
         from: PeerIndex,

@@ -84,13 +84,14 @@ struct Behaviour {
     ping: ping::Behaviour,
 }
 
-/// Maximum streams per connection: enough for its circuits, plus some for requests.
+/// Maximum streams on one connection to this relay. It allows one for each connection that is relayed over it, plus some for requests to
+/// the relay itself.
 const STREAMS_PER_CONNECTION: usize = 64;
 /// Maximum inbound streams per connection that are still negotiating their protocol.
 const NEGOTIATING_STREAMS: usize = 8;
 /// Maximum inbound connections that are still in their handshake.
 const PENDING_CONNECTIONS: u32 = 512;
-/// How long an idle connection stays open.
+/// How long this relay keeps an idle connection from a node open.
 const IDLE: Duration = Duration::from_secs(30);
 /// How long a node's circuit relay reservation lasts, during which its peers can reach it through this relay. Nodes renew their
 /// reservations before they expire.

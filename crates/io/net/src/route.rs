@@ -22,7 +22,8 @@ pub struct Exposure {
 }
 
 impl Exposure {
-    /// Inspects the machine's current interfaces and routes. `chosen` are the listen addresses that the operator configured.
+    /// Returns the public IP addresses that this machine may announce to peers and relays: those of the interfaces that its outgoing
+    /// traffic currently uses, plus `chosen`, the listen addresses that the operator configured.
     pub fn now(chosen: impl IntoIterator<Item = IpAddr>) -> Exposure {
         let found = if_addrs::get_if_addrs().unwrap_or_default();
         let interfaces: Vec<(&str, IpAddr)> = found.iter().map(|one| (one.name.as_str(), one.ip())).collect();
@@ -33,14 +34,15 @@ impl Exposure {
         Exposure { shown }
     }
 
-    /// Returns the public IP addresses that this machine may announce to others: the source addresses of its outgoing traffic, and the
-    /// addresses in `listen`, which the operator configured.
+    /// Returns the public IP addresses that this machine may announce to peers and relays: those of the interfaces that its outgoing
+    /// traffic currently uses, plus those in `listen`, which the operator configured.
     pub(crate) fn of_listener(listen: &[Multiaddr]) -> Exposure {
         Exposure::now(listen.iter().filter_map(ip_of))
     }
 
-    /// Returns true if `ip`, one of this machine's addresses, may be announced to peers and relays. A public address may only if outgoing
-    /// traffic already reveals it, or the operator chose it. A private address always may, because it does not reveal a location.
+    /// Returns true if `ip`, one of this machine's addresses, may be announced to peers and relays. A public address is allowed only if
+    /// outgoing traffic already reveals it, or the operator chose it. A private address is always allowed, because it does not reveal a
+    /// location.
     pub fn allows(&self, ip: IpAddr) -> bool {
         !is_public_ip(ip) || self.shown.contains(&ip)
     }
@@ -75,7 +77,7 @@ fn source_towards(host: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// The route of this machine's outgoing IPv4 traffic.
+/// The route of this machine's outgoing IPv4 traffic: its source address, its gateway, and whether it appears to use a VPN.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WayOut {
     /// The source address of outgoing IPv4 packets.
@@ -83,7 +85,8 @@ pub(crate) struct WayOut {
     /// The next-hop router. `None` if Linux's main routing table lists none for the outgoing interface, as with a VPN tunnel that has no
     /// gateway or uses its own routing table.
     pub(crate) gateway: Option<Ipv4Addr>,
-    /// True if this machine's IPv4 traffic to the internet goes through a tunnel or bypasses the default route, as with a VPN.
+    /// True if this machine appears to use a VPN, because its IPv4 traffic to the internet goes through a tunnel or bypasses the default
+    /// route. `is_tunnelled` returns this value.
     is_detour: bool,
 }
 
@@ -131,8 +134,10 @@ impl WayOut {
     }
 }
 
-/// Returns true if this machine's traffic bypasses its default route, as with a VPN. Another machine on the same LAN may then have a
-/// different public address.
+/// Returns true if this machine appears to use a VPN, because its IPv4 traffic goes through a tunnel or bypasses the default route.
+///
+/// In that case, do not take this node's public IP address from another machine, such as the beacon node's. That machine may be outside the
+/// VPN, and report the address that the VPN hides.
 pub fn is_tunnelled() -> bool {
     WayOut::now().is_some_and(|way| way.is_detour)
 }

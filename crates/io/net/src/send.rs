@@ -23,7 +23,10 @@ use crate::shared_stream::{Accepted, Outcome, SharedStream};
 use crate::streams::{Control, OpenError, is_rejection};
 use crate::ticket_lock::{LockTicket, TicketLock};
 
-/// Maximum attempts to send a message, unless the peer is still starting. Peers ignore duplicates.
+/// The maximum number of attempts to send a message. Retrying is safe, because peers ignore duplicates.
+///
+/// There is no limit if the peer responds that it does not support one of Charon's libp2p protocols. A Charon node does that while it is
+/// still starting, so the message is retried until it expires.
 const ATTEMPTS: usize = 3;
 
 /// The delay before resending a message to a peer that is still starting.
@@ -72,8 +75,9 @@ pub(crate) struct PeerSender {
     pub(crate) class: Class,
     pub(crate) limits: Limits,
     pub(crate) outbox: Arc<Outbox>,
-    /// Makes large messages in Charon's wire format go out one at a time, in order. In that format each consensus vote repeats the whole
-    /// proposed value, and parallel votes would delay or overtake the proposal.
+    /// Makes large messages in Charon's wire format go out one at a time, in the order in which they leave the send queue. In that format,
+    /// every QBFT PREPARE and COMMIT message repeats the whole proposed value. If sent in parallel, the later messages would delay the
+    /// proposal or arrive before it.
     pub(crate) write_order: TicketLock,
     pub(crate) control: Control,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
@@ -146,7 +150,8 @@ impl PeerSender {
         }
     }
 
-    /// Writes the message to the shared stream. Returns the message if it needs its own stream instead.
+    /// Writes the message to `shared`, the long-lived stream that carries small messages to this peer. Returns the message if it needs a
+    /// stream of its own instead.
     async fn write_shared(&self, shared: &mut SharedStream, message: QueuedMessage) -> Option<QueuedMessage> {
         if !message.outgoing.exists_in(shared.encoding()) {
             shared.withhold(message);

@@ -24,8 +24,8 @@ const KEPT: Duration = Duration::from_secs(20);
 /// Maximum number of written messages that are kept for resending.
 const KEPT_MESSAGES: usize = 4096;
 
-/// The delay before reopening a stream that broke or could not be opened. It must be short, because the stream carries a status message
-/// every second. A peer that misses two in a row considers this node absent.
+/// The delay before reopening the long-lived stream to a peer, after it broke or could not be opened. It must be short, because the stream
+/// carries a status message every second. A peer that misses two in a row considers this node absent.
 const REOPEN_DELAY: Duration = Duration::from_millis(500);
 
 /// The state of a long-lived stream that carries many small messages, to avoid opening a stream for each. There is one per peer and message
@@ -34,13 +34,14 @@ const REOPEN_DELAY: Duration = Duration::from_millis(500);
 pub(crate) struct SharedStream {
     /// The peer's session number, which changes when the peer reconnects. The other fields are only valid for this session.
     session: Option<u64>,
-    /// The wire format that the peer accepts. It follows from the protocol ID that the peer agrees to when this node tries to open the
-    /// long-lived stream. `None` until the peer has responded to such an attempt in this session.
+    /// The wire format that the peer accepts. It follows from the protocol ID that is negotiated when this node tries to open this stream.
+    /// `None` until such a negotiation has completed, and again after the peer reconnects.
     encoding: Option<Encoding>,
     /// The long-lived stream that carries small messages to the peer, if it is open. While this is `None`, each message needs its own
     /// stream.
     open: Option<Open>,
-    /// When to next try opening the long-lived stream to the peer. `None` while it is open, or if the peer does not support such streams.
+    /// When to next try to open the long-lived stream that small messages to this peer share. `None` if it is already open, or if the peer
+    /// does not support it and needs a new stream for each message.
     offer_at: Option<Instant>,
     /// Recently written messages, oldest first. They are resent if the stream breaks, because they may not have arrived.
     written: VecDeque<(Instant, QueuedMessage)>,
@@ -56,8 +57,10 @@ struct Open {
 }
 
 impl SharedStream {
-    /// Returns true if it is time to try opening a shared stream (one long-lived stream for many small messages) to the peer. A new
-    /// `session` number, as after a reconnect, resets what is known about the peer, because the peer may be running different software.
+    /// Returns true if it is time to try opening this long-lived stream to the peer.
+    ///
+    /// `session` is a number that changes when the peer reconnects. A change discards the open stream and the negotiated wire format,
+    /// because the peer may now run different software.
     pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
         if self.session != Some(session) {
             self.session = Some(session);
@@ -68,8 +71,7 @@ impl SharedStream {
         self.offer_at.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Waits until it is time for the next attempt (an "offer") to open the long-lived stream that small messages to this peer share. Never
-    /// completes if no attempt is scheduled.
+    /// Waits until the next attempt to open this long-lived stream to the peer is due. Never completes if no attempt is scheduled.
     pub(crate) fn offer_is_due(&self) -> impl Future<Output = ()> + use<> {
         let at = self.offer_at;
         async move {
@@ -98,15 +100,15 @@ impl SharedStream {
         self.written.drain(..).map(|(_, message)| message).collect()
     }
 
-    /// Returns the wire encoding for messages to this peer. Until the peer has responded to an attempt to open a shared stream, this is
-    /// Charon's encoding, which every peer supports.
+    /// Returns the wire format for messages to this peer, which is negotiated when this stream is opened. Until then, returns the format of
+    /// Charon (Obol's distributed validator client), which every peer supports.
     pub(crate) fn encoding(&self) -> Encoding {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Handles a message that cannot be expressed in Charon's wire format, which is the default until the peer's format has been
-    /// negotiated. If the peer's format is still unknown, keeps the message until after the next attempt to negotiate it. Otherwise drops
-    /// the message.
+    /// Handles a message that exists only in Phalanx's wire format, while Charon's format is being used for this peer. If the format has
+    /// not been negotiated yet, keeps the message until after the next attempt to negotiate it. Otherwise the peer accepts only Charon's
+    /// format, so the message is dropped.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());
@@ -171,7 +173,7 @@ impl SharedStream {
     }
 }
 
-/// The result of trying to write a message to the shared stream.
+/// The result of trying to write a message to a `SharedStream`, the long-lived stream that carries small messages to a peer.
 pub(crate) enum Outcome {
     Written,
     /// The message needs its own stream: it is too large, no shared stream is open, or the stream broke during the write.

@@ -1,7 +1,7 @@
 //! The libp2p behaviour for streams. It opens streams in parallel, and never drops an inbound one.
 //!
-//! Each stream carries one message, so a dropped stream could be a lost vote. Instead, an inbound stream waits in protocol negotiation
-//! until its peer has a free slot ([`StreamSlots`]), while the multiplexer applies backpressure to the peer.
+//! A dropped stream would lose the message that it carries, which could be a consensus message. So if a peer is at its limit of open
+//! streams ([`StreamSlots`]), its new stream waits until another one closes. Meanwhile, the multiplexer applies backpressure to the peer.
 
 mod handler;
 mod subprotocols;
@@ -75,9 +75,8 @@ pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// Whether the stream may fall back to a *recovery link* if the peer has no regular connection. That is a connection to a node whose
-    /// key shares differ from this node's because one of the two missed a resharing. It only lets the outdated node learn that its shares
-    /// have been replaced.
+    /// Whether the stream may use a *recovery link* if the peer has no regular connection. A recovery link connects two nodes whose key
+    /// shares differ because one missed a resharing. Its streams only serve to tell the outdated node that its shares have been replaced.
     pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
@@ -101,18 +100,21 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams may fall back to a *recovery link* if a peer has no regular connection. That is a connection to a node whose
-    /// key shares differ from this node's because one of the two missed a resharing. It only lets the outdated node learn that its shares
-    /// have been replaced.
+    /// Sets whether streams may use a *recovery link* if a peer has no regular connection.
+    ///
+    /// A recovery link connects two nodes whose key shares differ because one missed a resharing. Its streams only serve to tell the
+    /// outdated node that its shares have been replaced.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
 
     /// Opens a stream to a connected peer, offering `protocols` in order.
     ///
-    /// A single protocol is negotiated together with the first bytes written, without an extra round trip. A rejection then only shows up
-    /// when the stream is read. But if `self` came from `in_subprotocol`, the call first sends the subprotocol's name, and waits for the
-    /// peer to accept or reject the stream.
+    /// If `protocols` has only one entry, the call does not wait for the peer to accept it, which saves a round trip. A rejection then only
+    /// shows up when the stream is read.
+    ///
+    /// That shortcut does not apply to a `Control` from `in_subprotocol`, which lets a task such as a key ceremony share the node's
+    /// connections. It sends the subprotocol's name, and waits for the peer to accept or reject the stream.
     pub(crate) async fn open(
         &self,
         peer: PeerId,

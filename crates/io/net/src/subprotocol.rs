@@ -23,11 +23,11 @@ pub(crate) const MAX_SUBPROTOCOLS: usize = 32;
 /// The maximum number of *guests* that a node admits. A guest is a peer from outside the cluster, such as a joining operator, that may
 /// connect only for a task such as a key ceremony.
 pub(crate) const MAX_GUESTS: usize = 32;
-/// Maximum length of a subprotocol's name.
+/// The maximum length, in bytes, of the name of a subprotocol (a group of streams that shares the node's connections).
 const MAX_NAME: usize = 80;
 
-/// A named side channel on a node's libp2p connections. It lets another `Host` in the same process, such as a key ceremony's, share those
-/// connections while keeping its streams separate.
+/// A named group of streams on a node's existing libp2p connections. It lets another task in the same process, such as a key ceremony,
+/// share those connections while keeping its streams separate from the node's.
 #[derive(Clone)]
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
@@ -59,13 +59,14 @@ pub struct Carrier {
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
-    /// Whether this `Carrier` can also open streams to peers with older or newer key shares, because they or this node missed a resharing.
-    /// Such peers normally count as disconnected, and are reachable only over a *recovery link*, a connection that carries no duty
-    /// messages. See [`Carrier::with_recovery_links`].
+    /// Whether this handle to the node's connections can also reach peers whose key shares are older or newer than ours, because one side
+    /// missed a resharing. Such a peer counts as disconnected, but may have a *recovery link*: a connection that carries no duty messages.
+    /// See [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
 }
 
-/// A request from a `Carrier` to the driver task, which owns the connections.
+/// A request to the driver task, which owns the node's libp2p connections. Other tasks send it through a `Carrier`, their handle to those
+/// connections.
 pub(crate) enum Request {
     Open(Opening, oneshot::Sender<Result<mpsc::Receiver<Inbound>, Error>>),
     Addresses(PeerIndex, oneshot::Sender<Vec<Multiaddr>>),
@@ -79,15 +80,16 @@ pub(crate) enum Request {
 pub(crate) struct Opening {
     pub(crate) name: String,
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// The other participants in this side channel, each with its index and addresses. Each side channel numbers its own participants.
+    /// The other participants in the task that uses this subprotocol, such as a key ceremony, each with its index and addresses. Each
+    /// subprotocol numbers its own participants.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
     /// Whether this subprotocol also reaches peers with mismatched key shares, which happens when one side has missed a resharing. See
     /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
-    /// Publishes which peers are currently connected. The key is the peer's index from `peers`. The value changes whenever that peer
-    /// reconnects, so that watchers can detect a reconnect.
+    /// Publishes which peers are currently connected. The key is the peer's index in this struct's `peers` field. The value is a session
+    /// number, which changes whenever that peer reconnects, so that watchers can detect a reconnect.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
-    /// Cancelling this token closes the subprotocol.
+    /// Cancelling this token closes the subprotocol, the named group of streams that this struct describes.
     pub(crate) shutdown: CancellationToken,
 }
 
@@ -105,11 +107,11 @@ impl Carrier {
         Carrier { has_recovery_links: true, ..self }
     }
 
-    /// Allows `id` to connect briefly as a *visitor*, although it is not a cluster node's peer ID. For example, a removed operator connects
-    /// this way to ask whether the cluster lock was replaced.
+    /// Allows `id` to connect briefly as a *visitor*, although it is not the peer ID of a cluster node. For example, a removed operator
+    /// connects this way to ask whether the cluster lock was replaced.
     ///
-    /// Call this before opening the subprotocol that serves the visitor, and list `id` among that subprotocol's peers. The visitor cannot
-    /// use any other subprotocol.
+    /// A visitor can use only the subprotocol (a named group of streams) that lists `id` among its peers. Call this before opening that
+    /// subprotocol.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }
@@ -127,7 +129,7 @@ impl Carrier {
         let _ = self.requests.send(Request::Follow(mapping)).await;
     }
 
-    /// Adds addresses for a peer that were learned in an earlier run. They are dialled until the peer announces others.
+    /// Adds addresses of `peer` that this node learned before it last restarted. They are dialled until the peer announces others.
     pub async fn recall(&self, peer: PeerIndex, addresses: Vec<Multiaddr>) {
         // It fails only after the host has stopped.
         let _ = self.requests.send(Request::Recall(peer, addresses)).await;

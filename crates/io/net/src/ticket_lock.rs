@@ -32,8 +32,8 @@ impl TicketLock {
         TicketLock(Arc::new(Semaphore::new(1)))
     }
 
-    /// Returns the next ticket (a place in the lock's queue) for a message of `bytes` bytes, so that large messages are written one at a
-    /// time. Returns `None` for a message smaller than `LARGE`, which need not wait.
+    /// Joins the queue for this lock, which ensures that large messages to a peer are written one at a time. Returns a ticket, the place in
+    /// the queue for a message of `bytes` bytes. Returns `None` for a message smaller than `LARGE`, which can be written without the lock.
     pub(crate) fn ticket(&self, bytes: usize) -> Option<LockTicket> {
         if bytes >= LARGE { Some(self.next()) } else { None }
     }

@@ -17,7 +17,8 @@ use crate::name_lookup::UNRESOLVED;
 /// How long a peer may be disconnected before a warning is logged. A restart takes less than this.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(60);
 
-/// The shorter warning delay when dial errors point to a misconfiguration. It is still long enough to ride out one lost DNS response.
+/// How long a peer may be disconnected before a warning is logged, if dial errors point to a misconfiguration. It is shorter than the usual
+/// `UNREACHABLE_AFTER`, but still long enough to ride out one lost DNS response.
 const MISCONFIGURED_AFTER: Duration = Duration::from_secs(15);
 
 /// The interval between repeated warnings about the same peer.
@@ -129,7 +130,7 @@ impl UnreachablePeers {
         }
     }
 
-    /// Records that the swarm skipped these addresses of the peer, because this node itself listens on them.
+    /// Records why `peer` is unreachable: its `addresses` all point back to this node's own listen addresses, so libp2p did not dial them.
     pub(crate) fn only_own_addresses(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         if let Some(outage) = self.0.get_mut(&peer) {
             outage.causes = addresses.iter().map(|address| (plain(address), Cause::OwnKey)).collect();

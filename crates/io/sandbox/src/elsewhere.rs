@@ -8,22 +8,25 @@ use std::path::{Path, PathBuf};
 
 use crate::Right;
 
-/// Returns the reason why this system cannot confine a process.
+/// Returns the reason why this system cannot sandbox a process. This stub for unsupported platforms never returns `None`, which would mean
+/// that the sandbox works.
 pub fn blocker() -> io::Result<Option<String>> {
     Ok(Some("the sandbox requires Linux on x86-64 or arm64".to_owned()))
 }
 
-/// Always fails, because this system does not support confinement.
+/// Always fails, because this platform does not support the sandbox. On Linux, this creates the socket pair between a sandboxed process and
+/// its broker, the process that opens files for it.
 pub fn broker_pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Err(Unsupported.into())
 }
 
-/// Always fails, because this system does not support confinement.
+/// Always fails, because this platform does not support the sandbox. On Linux, this names the child process that is to be sandboxed, and
+/// detaches it from its terminal and inherited file descriptors.
 pub fn detach(_name: &std::ffi::CStr) -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// Always fails, because this system does not support confinement.
+/// Always fails, because this platform does not support the sandbox. On Linux, this irreversibly sandboxes the calling process.
 pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
     Err(Unsupported.into())
 }
@@ -43,7 +46,8 @@ pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// Leaves the process unconfined, because this system does not support confinement.
+/// Does nothing, because this platform does not support the sandbox. On Linux, this forks, and the program continues in a sandboxed child
+/// process.
 pub fn confine_if_supported(_right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     Ok(())
 }

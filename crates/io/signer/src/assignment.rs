@@ -53,12 +53,12 @@ impl Assignment {
         self.holders.read().contains_key(key)
     }
 
-    /// Returns true if `name` is among the signer names given to `new`, whether or not that signer holds any key shares.
+    /// Returns true if the node has a signer called `name`, whether or not that signer holds any key shares.
     pub fn includes(&self, name: &str) -> bool {
         self.names.iter().any(|known| known == name)
     }
 
-    /// Returns true if some validator's key share is held only by signers in `names`.
+    /// Returns true if some validator would be left without a signer for its key share, if all the signers called `names` were unavailable.
     pub fn depends_on(&self, names: &BTreeSet<String>) -> bool {
         self.holders
             .read()

@@ -43,7 +43,8 @@ pub type TrustedSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
 /// One validator's public keys, which may be decoded lazily.
 #[derive(Debug)]
 struct StoredKeys {
-    /// The encoded public key shares, from a lock that was verified at an earlier startup. They are decoded at the validator's first duty.
+    /// The encoded public keys of this validator's key shares, from a cluster lock that was verified at an earlier startup. They are
+    /// decoded at the validator's first duty.
     shares: Vec<ShareKey>,
     decoded: OnceLock<Option<ValidatorKeys>>,
 }
@@ -61,7 +62,7 @@ struct Decoded {
 pub struct ValidatorKeys {
     /// The validator's public key as it appears on chain, as opposed to the public key of one share.
     pub group: GroupPublicKey,
-    /// The public keys of its shares, by share index minus one.
+    /// The public keys of the validator's key shares. Share indices start at 1, so share `i` is at `shares[i - 1]`.
     pub shares: Vec<SharePublicKey>,
 }
 
@@ -95,7 +96,7 @@ impl KeyTable {
         }
     }
 
-    /// Whether this is a validator of the cluster.
+    /// Returns true if `validator` is the public key of one of the cluster's validators.
     pub fn has(&self, validator: &GroupKey) -> bool {
         self.validators.contains_key(validator)
     }
@@ -125,9 +126,10 @@ impl KeyTable {
         }
     }
 
-    /// Records a partial signature that this node has just created with `share`, and returns its bytes. The next `verify` accepts it
-    /// unchecked (see [`trust`](KeyTable::trust)). Also caches the decoded signature and its signing root's hash-to-curve point, so that
-    /// neither is computed again.
+    /// Caches a partial signature that this node has just created with `share`, and returns its bytes.
+    ///
+    /// This saves decoding the signature and hashing its message to the curve again. It also lets `verify` accept the signature once
+    /// without the BLS check, which costs more than signing (see [`trust`](KeyTable::trust)).
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,

@@ -61,13 +61,13 @@ pub struct RemoteSigner {
     verifies: bool,
 }
 
-/// The cluster's validators for which the remote signer holds a key share or the whole key, according to its latest key list. Also keeps
-/// the shares from the list before that.
+/// The cluster's validators that the remote signer's latest key list covers, grouped by whether the signer holds this node's key share or
+/// the whole validator key. The previous list's result is kept too, because a signer briefly lists no keys while it reloads them.
 #[derive(Debug, Default)]
 struct Listed {
     shares: BTreeSet<GroupKey>,
-    /// The validators whose shares were in the previous list. A signer that is reloading its keys briefly lists none, so a share only
-    /// counts as lost when it is missing from two lists in a row.
+    /// The validators whose key shares the remote signer listed in its previous response to a key list request. A signer that is reloading
+    /// its keys briefly lists none, so a share only counts as lost when it is missing from two lists in a row.
     previous_shares: BTreeSet<GroupKey>,
     whole_keys: BTreeSet<GroupKey>,
 }
@@ -155,7 +155,8 @@ impl RemoteSigner {
         Ok(keys.iter().filter_map(|key| key.parse().ok()).collect())
     }
 
-    /// Records which of this node's key shares are among `keys`, the signer's key list.
+    /// Records in `self.listed` which of this node's key shares are among `keys`, the signer's key list. Returns the validators whose
+    /// shares were found, and those whose shares are missing. Fails if the signer holds a validator's whole key.
     pub(crate) fn take_listed(&self, keys: &BTreeSet<PublicKeyBytes>) -> Result<RemoteKeys, SignerError> {
         let shares = self.shares.iter().filter(|(_, share)| keys.contains(&share.0)).map(|(key, _)| *key);
         let whole_keys = self.shares.iter().filter(|(key, share)| key.0 != share.0 && keys.contains(&key.0));

@@ -35,7 +35,8 @@ pub struct ShareSources {
 }
 
 impl ShareSources {
-    /// Returns the keystore directory for a cluster change, which needs the secret shares and not just signatures.
+    /// Returns the keystore directory for a cluster change such as a resharing. Its key ceremony needs the secret key shares themselves,
+    /// whereas a remote signer only provides signatures.
     ///
     /// # Errors
     /// Fails if the shares are only in a remote signer.
@@ -61,7 +62,8 @@ impl ShareSources {
     }
 }
 
-/// Signs with one node's key shares, which are in its keystores or remote signers. Each signature is made by the share listed in the lock.
+/// Signs with one node's key shares, which are in its keystores or remote signers. For each validator, it uses the share whose public key
+/// the cluster lock lists for this node.
 #[derive(Debug)]
 pub struct ShareSigner {
     index: ShareIndex,
@@ -129,7 +131,7 @@ impl ShareSigner {
         self.sign(SigningOrder::exits(exits, spec, until(exits))).await
     }
 
-    /// Signs deposits on the lock's network.
+    /// Signs deposit messages with this node's key shares, for the Ethereum network that the cluster lock specifies.
     ///
     /// # Errors
     /// Fails if any deposit cannot be signed.
@@ -137,7 +139,7 @@ impl ShareSigner {
         self.sign(SigningOrder::deposits(messages, self.genesis_fork_version, until(messages))).await
     }
 
-    /// Signs builder registrations on the lock's network.
+    /// Signs builder registrations with this node's key shares, for the Ethereum network that the cluster lock specifies.
     ///
     /// # Errors
     /// Fails if any registration cannot be signed.

@@ -20,8 +20,8 @@ use self::retries::{Delays, WatchedSigner, is_final};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
-/// The maximum time for which a finished signature waits to be batched with others from the same `SigningOrder` (a list of messages to
-/// sign). Each batch costs a message to every peer, and a request to every beacon node.
+/// When several messages are signed in one request, their partial signatures are passed on in batches. This is the longest that a finished
+/// signature waits for others to join its batch. Each batch costs a message to every peer, and a request to every beacon node.
 const BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// The signature or error for each message in a `SigningOrder`, which is a list of messages to sign.
@@ -68,7 +68,8 @@ impl Signers {
         Arc::clone(&self.assignment)
     }
 
-    /// Signs all messages in `order`, and yields each message's result as soon as it is ready.
+    /// Signs all messages in the signing request `order`. Yields each result as soon as it is ready, together with the message's index in
+    /// the request.
     fn sign_each(&self, order: SigningOrder) -> impl Stream<Item = NumberedSignature> + Send + '_ {
         let assigned = self.assignment.holders.read();
         let mut parts = Vec::new();
@@ -79,7 +80,8 @@ impl Signers {
         stream::select_all(parts)
     }
 
-    /// Signs the messages in `part`. `holders` lists the signers that have the key shares for all of them, in order of preference.
+    /// Signs `part`, a subset of a signing request's messages whose key shares are all held by the same signers. `holders` lists those
+    /// signers as indices into `self.signers`, in order of preference.
     ///
     /// If the preferred signer is the local keystores, the messages are first signed in one batch. Messages that still need a signature are
     /// then requested one by one, with retries.

@@ -33,7 +33,7 @@ pub(crate) struct ChosenBeaconNodes {
     pub(crate) fallbacks: Vec<Url>,
     pub(crate) spares: Vec<Url>,
     /// The consensus and execution clients behind each beacon node. There is one entry per URL: first for `main`, then for `fallbacks`,
-    /// then for `spares`.
+    /// then for `spares` (rate-limited beacon nodes, which are only queried while no other is healthy).
     pub(crate) clients: Vec<Clients>,
     pub(crate) quorum: Option<u8>,
     pub(crate) two_clients: bool,

@@ -1,4 +1,4 @@
-//! The arguments of `phalanx edit`.
+//! The arguments of `phalanx edit`, which changes an existing cluster's operators, validators or key shares.
 
 use clap::{Args, Subcommand};
 use cluster::Enr;

@@ -1,4 +1,4 @@
-//! The arguments of `phalanx fleet`.
+//! The arguments of `phalanx fleet`, which manages one operator's nodes in several clusters.
 
 use std::path::PathBuf;
 

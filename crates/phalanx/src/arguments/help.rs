@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Other", "version completions manual"),
 ];
 
-/// The short help describes the commands of this many groups, and lists the rest by name only.
+/// The short help describes the subcommands in this many leading entries of `GROUPS`, and lists the other subcommands by name only.
 const COMMON_GROUPS: usize = 3;
 
 /// For each command: its name, the flags in its short help, and an example. A command with subcommands shows the first of their examples.

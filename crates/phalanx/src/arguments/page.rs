@@ -51,7 +51,7 @@ const GUIDES: &[(&str, &str)] = &[
     ("replay", "monitoring.md#why-was-a-duty-missed"),
 ];
 
-/// A function that adds flags to a command.
+/// A function that adds a shared set of command-line flags to a clap `Command`.
 type Adds = fn(Command) -> Command;
 
 /// The groups of flags that several commands share, which the reference page lists only once. Each tuple holds the name of the clap struct,

@@ -84,7 +84,8 @@ fn without_stray_word(error: Error) -> Error {
     }
 }
 
-/// Redacts a rejected value that contains a password, such as a service URL pasted after the wrong flag.
+/// If the clap `error` quotes a rejected argument that contains `user:password@`, returns an error that omits that argument. An example is
+/// a service URL pasted after the wrong flag. Other errors are returned unchanged.
 fn without_password(error: Error) -> Error {
     let has_password = |value: &str| value.split_once('@').is_some_and(|(user, _)| user.contains(':'));
     match (error.get(ContextKind::InvalidArg), error.get(ContextKind::InvalidValue)) {
@@ -111,7 +112,7 @@ impl Readable for Url {
     }
 }
 
-/// Parses a relay, whose URL may contain a password or an access key.
+/// Parses a libp2p relay's multiaddr or URL. It is treated as a secret, because the URL may contain a password or an access key.
 impl Readable for net::RelaySource {
     fn read(text: &str) -> Result<net::RelaySource, String> {
         let text = bare(text);

@@ -128,8 +128,8 @@ impl Signing {
 
     /// Returns the keystores and remote signers in which a command looks for the node's key shares.
     ///
-    /// If the node's identity key can be loaded, its position in `lock` gives the node's share index. That index is only needed if shares
-    /// of several nodes are found.
+    /// If the node's identity key can be loaded, its position in `lock` gives the node's share index. That index is only needed to pick
+    /// this node's shares if those keystores or signers also hold other nodes' shares.
     pub(crate) fn sources(&self, node: &NodeFiles, lock: &cluster::Lock) -> anyhow::Result<ShareSources> {
         let key = store::cluster_files::load_key(&node.private_key_file).ok();
         Ok(ShareSources {
@@ -194,7 +194,8 @@ pub(crate) struct BeaconNodes {
 }
 
 impl BeaconNodes {
-    /// Returns all configured beacon nodes for use by a command. A command has no duty deadline, so the default timeout is long.
+    /// Returns all configured beacon nodes for use by a CLI command. Such a command has no duty deadline, so requests get a long timeout
+    /// unless `--beacon-node-timeout` is set.
     pub(crate) fn endpoints(&self) -> Endpoints {
         let others = self.fallback_beacon_node_endpoints.iter().chain(&self.spare_beacon_node_endpoints);
         let urls = self.beacon_node_endpoints.iter().chain(others);

@@ -33,7 +33,8 @@ pub(crate) fn take_part(
     take_part_until(options, keymanager, complete_directory, |_| false)
 }
 
-/// Like [`take_part`], but leaves the ceremony as soon as `can_leave` returns true for its progress.
+/// Takes part in a key ceremony like [`take_part`], but passes each progress update to `can_leave`, and stops as soon as that returns true.
+/// Returns the new cluster lock, or `None` if this operator is leaving the cluster.
 pub(crate) fn take_part_until(
     options: Options,
     keymanager: &KeymanagerFlags,
@@ -96,7 +97,8 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
     require_runnable(network)
 }
 
-/// Returns the ceremony journal's path from the flags, or else the default, `usual`.
+/// Returns the path of the journal, the file from which an interrupted key ceremony resumes. This is `--journal-file` if given, and
+/// otherwise `usual`.
 pub(crate) fn journal(flags: &CeremonyFlags, usual: PathBuf) -> PathBuf {
     flags.journal_file.as_deref().map_or(usual, PathBuf::from)
 }
@@ -232,8 +234,8 @@ pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
     file.map(|file| format!(" --validator-keys-password-file {}", file.display())).unwrap_or_default()
 }
 
-/// Returns a note to print after the suggested [`node_flags`]: omit `--validator-keys-dir` if another program does the signing. The note is
-/// empty if a keymanager address is given, because the suggested flags then already omit it.
+/// Returns a note to print after the `phalanx run` flags from [`node_flags`]. It tells the operator to omit `--validator-keys-dir` if
+/// another program does the signing. The note is empty if a keymanager address is given, because that flag is then not printed.
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
         Some(_) => "",

@@ -55,13 +55,14 @@ fn hash_warning(file: &ClusterFile) -> Option<String> {
     })
 }
 
-/// Returns the cluster file given on the command line, or else the path of the node's lock.
+/// Returns the location of the cluster definition or cluster lock to read: `named` if it was given on the command line, or else the path of
+/// the node's own cluster lock.
 fn source(named: Option<&Secret<String>>, node: &NodeFiles) -> String {
     named.map_or_else(|| node.lock_file.display().to_string(), |source| source.0.clone())
 }
 
-/// Returns the path of the fee recipient overrides file next to the lock file `named`. If `named` is `None`, returns the node's own
-/// overrides file.
+/// Returns the path of the file that overrides the cluster lock's fee recipients and gas limits. If `named` gives the path of a cluster
+/// lock, the file is next to that lock. Otherwise it is the node's own overrides file.
 fn overrides_file(named: Option<&Secret<String>>, node: &NodeFiles) -> PathBuf {
     named.map_or_else(|| node.overrides(), |source| store::fees::beside(source.0.as_ref()))
 }

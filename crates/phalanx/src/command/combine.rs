@@ -22,7 +22,7 @@ type Shares = BTreeMap<ShareIndex, SecretKey>;
 
 const LEAVE_IT_OUT: &str = "Remove it, or list only the other nodes with --node-dir";
 
-/// Recovers whole keys from the shares of enough nodes.
+/// Runs `phalanx combine`, which reconstructs the validators' full private keys from the key shares of at least a threshold of nodes.
 pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     directory::require_free(&arguments.output_dir)?;
     let nodes = node_directories(arguments)?;

@@ -22,7 +22,7 @@ pub(crate) const WOULD_NOT_START: &str = "the node would not start with this con
 /// The exit code if the node would start, but ignore some lines of its settings.
 pub(super) const IGNORES_LINES: u8 = 3;
 
-/// The maximum number of keystores listed in one message.
+/// The maximum number of keystores listed in the error or warning about keystores that the node cannot use.
 const NAMED_KEYSTORES: usize = 5;
 
 /// Shows the node's non-default settings and the source of each, then does a trial startup.
@@ -93,8 +93,8 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
     })
 }
 
-/// Fails if the node could not use some of its keystores. `dropped` holds the reason for each. The node would still start, but could not
-/// sign for those validators. Only warns if the node has a remote signer, which may sign for them instead.
+/// Fails the configuration check if some keystores are unusable. `dropped` holds the reason for each. The node itself would start despite
+/// them, but could not sign for those validators. Only warns if the node has a remote signer, which may sign for them instead.
 fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
     let mut reasons: Vec<String> =
         dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();
@@ -110,8 +110,8 @@ fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Res
     Ok(())
 }
 
-/// Returns a setting's values with secrets redacted. Secrets are recognized by their parsed type, because the raw text may be quoted or
-/// have no scheme.
+/// Returns the values of the setting `id` for display, with secrets redacted. Secrets are recognised by their parsed type, because the raw
+/// text is unreliable: a URL may be wrapped in quotation marks, or lack its `https://`.
 fn shown(id: &str, matches: &ArgMatches) -> Option<Vec<String>> {
     let relay = |relay: &RelaySource| match relay {
         RelaySource::Url(url) => address(url),

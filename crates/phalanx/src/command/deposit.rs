@@ -1,5 +1,5 @@
-//! `phalanx deposit check|sign|combine`: reports which deposits are missing, and creates further deposits from files that the operators
-//! exchange.
+//! `phalanx deposit check|sign|combine`. `check` reports which deposits the validators still need on chain. `sign` and `combine` create new
+//! deposit data: each operator writes partial signatures to a file, and those files are then combined.
 
 pub(super) mod advice;
 mod check;

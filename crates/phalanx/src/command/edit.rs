@@ -231,7 +231,8 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
     terminal::say(&lines.join("\n"))
 }
 
-/// Renumbers the peer addresses in `flags` by the operators' positions in the new lock. Drops the operators who have left.
+/// Each peer address in `flags` is labelled with an operator's index. Returns the flags with those indices changed to the operators'
+/// positions in `lock`, the new cluster lock. Drops the addresses of operators who have left.
 fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
     let number = |peer: u8| {
         let operator = plan.operator(PeerIndex(peer))?;

@@ -49,7 +49,7 @@ pub(in crate::command) fn registrations_in_effect(
     Ok(Holding::read(lock, &keys, node.overrides())?.registrations)
 }
 
-/// The maximum size of a partial registrations file, enough for 65,536 validators.
+/// The maximum size of a file of builder registrations signed with one operator's key shares. It is enough for 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Registrations signed with one node's shares.
@@ -70,7 +70,7 @@ struct PartialRegistrations {
 }
 
 impl PartialRegistrations {
-    /// Reads one operator's file of partial registrations.
+    /// Reads a file of builder registrations that one operator has signed with their key shares.
     fn read(path: &Path) -> anyhow::Result<PartialRegistrations> {
         let all = partials::read(path, store::formats::Format::PARTIAL_FEES, MAX_BYTES)?;
         let several = |_| {

@@ -31,8 +31,8 @@ pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     Interchange::join(histories).with_context(|| format!("cannot merge {}", names(named)))
 }
 
-/// If a file is a validator client's response to a key deletion request, returns a message for each key that was not deleted. Call this
-/// after [`read`], which limits the size of the files.
+/// Returns a message for each key that a validator client failed to delete. The signing history files in `named` show this if they are
+/// saved responses to the keymanager API's `DELETE /eth/v1/keystores`. Call this after [`read`], which limits the size of the files.
 pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     #[derive(Deserialize)]
     struct Response {
@@ -94,7 +94,8 @@ pub(super) fn warn_of(conflicts: &[Conflict]) {
     }
 }
 
-/// Prompts the operator to confirm that validators without a signature in the history have never signed.
+/// Prompts the operator to confirm that the validators in `keys`, which have no signatures in the supplied slashing protection history,
+/// have never signed. Skips the prompt if `is_confirmed`, which means that the operator passed `--others-never-signed`.
 pub(super) fn confirm_never_signed(keys: &[GroupKey], is_confirmed: bool) -> anyhow::Result<()> {
     if keys.is_empty() {
         return Ok(());

@@ -24,7 +24,8 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Changes how the keystores are protected. With `encrypt`, they all get one passphrase. Without it, each gets a password file instead.
+/// Re-encrypts the keystores. If `encrypt` is `Some`, they all get one passphrase that the operator supplies. If it is `None`, each gets
+/// its own password, stored unencrypted in a file next to it.
 fn protect(
     place: &KeysPlace,
     encrypt: Option<&KeysEncrypt>,
@@ -71,8 +72,10 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the error hint for when the keystores from before a cluster change, in `directory`, cannot be re-encrypted along with the
-/// current ones. It tells the operator to re-encrypt the old ones first, in a separate run.
+/// Returns the error hint for a failure to re-encrypt the old keystores in `directory`, which date from before a cluster change.
+///
+/// Old keystores are converted first, so the current ones are still unchanged. The hint tells the operator to convert `directory` in a
+/// separate run, and then to try again.
 fn convert_separately_hint(directory: &Path) -> String {
     format!(
         "the current keystores were not changed, because the old keystores could not be converted along with them. Convert the old \

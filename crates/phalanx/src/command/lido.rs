@@ -1,4 +1,5 @@
-//! Checks the fee recipients of an existing cluster against Lido's rules. The lock alone does not show them, since they can be changed.
+//! Checks the fee recipients of an existing cluster against Lido's rules. The cluster lock has only the original fee recipients, which
+//! later builder registrations may have replaced.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +16,8 @@ pub(super) struct Payouts {
 }
 
 impl Payouts {
-    /// Takes the fee recipients from the registrations that are in effect.
+    /// Combines each validator's withdrawal address from `lock` with its fee recipient from `registrations`, which must be the builder
+    /// registrations currently in effect.
     pub(super) fn new(lock: &Lock, registrations: &BTreeMap<GroupKey, ValidatorRegistration>) -> Payouts {
         let payout = |(validator, withdrawal): (&cluster::Validator, _)| Payout {
             key: validator.group_key,
@@ -29,8 +31,8 @@ impl Payouts {
         Payouts { chain: lock.definition.fork_version, validators: validators.map(payout).collect() }
     }
 
-    /// Reads the fee recipients from the node's overrides file. If that is unusable, falls back to those in the lock, as a starting node
-    /// does.
+    /// Reads the current fee recipients. `overrides_file` holds the builder registrations that have replaced those in the cluster lock. If
+    /// that file is unusable, falls back to the lock's fee recipients, as a starting node does.
     pub(super) fn read(lock: &Lock, lock_file: &Path, overrides_file: &Path) -> Payouts {
         let mut registrations = fees::in_lock(lock);
         let entries = fees::read(overrides_file).unwrap_or_default();

@@ -18,7 +18,8 @@ use store::formats::Format;
 
 use crate::arguments::{NodeFiles, Signing};
 
-/// The signatures for each message, by share.
+/// The partial signatures collected from the operators' files. Maps each message, such as a deposit, to its signatures, which are keyed by
+/// the index of the key share that signed.
 pub(super) type Gathered<M> = BTreeMap<M, BTreeMap<ShareIndex, SignatureBytes>>;
 
 /// Opens the node's keystores or remote signers. Fails unless they can sign for all of these validators.
@@ -66,8 +67,8 @@ pub(super) fn parse<T: DeserializeOwned>(path: &Path, file: &[u8], format: Forma
     documents.map_err(|why| anyhow!("cannot use {}: {why}", path.display()))
 }
 
-/// Verifies the partial signatures from one operator's file, and adds them to `gathered`. `to_sign` returns a message's validator and
-/// signing root.
+/// Verifies the partial signatures from one operator's file, and adds them to `gathered`. `path` names that file in errors, and `share` is
+/// the 1-based index of the key share that signed. `to_sign` returns a message's validator and signing root.
 pub(super) fn gather<M: Ord>(
     gathered: &mut Gathered<M>,
     (path, share): (&Path, u8),

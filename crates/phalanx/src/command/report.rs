@@ -234,7 +234,8 @@ fn append_sections(lines: &mut Vec<String>, sections: impl IntoIterator<Item = V
     }
 }
 
-/// Summarizes the blocks' fee payments as seen on chain, with a line for each block that did not pay.
+/// Summarises whether the proposed blocks paid the validators' fee recipients, as seen on chain. Adds lines for blocks that underpaid the
+/// fee recipient or did not pay it.
 fn fees(report: &Report) -> Vec<String> {
     let checked: BTreeSet<u64> = report.fees.iter().map(|fee| fee.slot).collect();
     let unchecked = report.proposals.iter().filter(|it| !it.is_missed && !checked.contains(&it.slot)).count();

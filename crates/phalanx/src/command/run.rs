@@ -185,7 +185,8 @@ pub(super) fn config(
     Ok(node::Config { validator_keys_passphrase: arguments.signing.passphrase()?, ..config })
 }
 
-/// Builds the configuration of a node that has no keystores yet. It reads no files, so every error indicates a wrong setting.
+/// Builds a node's configuration without loading the keystore passphrase, so it also works before the keystores exist. It reads no files,
+/// so every error indicates a wrong setting.
 pub(super) fn config_without_passphrase(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,
@@ -262,8 +263,8 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
     })
 }
 
-/// Returns the keymanager API that receives the new keystores at a key rotation. Warns about problems at startup, because no operator is
-/// watching when the keystores are sent.
+/// Returns the keymanager API, if configured, into which the node imports its new keystores when it switches to new key shares. That import
+/// runs unattended, so this function warns about problems now, at startup, when the operator can see them.
 fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
     let Secret(address) = arguments.switch_keymanager_address.clone()?;
     let token_file = arguments.switch_keymanager_token_file.clone();

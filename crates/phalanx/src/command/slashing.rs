@@ -70,8 +70,9 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Marks the data directory as previously run by Charon. The new slashing protection database will then refuse all slots and epochs in
-/// which Charon may have signed.
+/// Marks the data directory as previously run by Charon, Obol's distributed validator client, which has no signing history to import. At
+/// its next start, the node creates a slashing protection database that refuses all slots and epochs up to that start, because Charon may
+/// have signed in them.
 fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
@@ -369,7 +370,8 @@ fn as_json(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> Str
     )
 }
 
-/// Reads the ledger, even while its node is running.
+/// Reads the slashing protection database, even while its node is running. `detail` selects all records, or only each validator's highest
+/// epochs and slot.
 fn read(file: &NodeFiles, detail: Detail) -> anyhow::Result<LedgerContents> {
     Ok(runtime()?.block_on(ledger_control::read(&file.ledger(), detail))?)
 }

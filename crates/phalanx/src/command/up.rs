@@ -36,7 +36,8 @@ use crate::errors::wrong_usage;
 use crate::settings::Settings;
 use crate::signals;
 
-/// Sets up the node if necessary, and runs it.
+/// Runs `phalanx up`. If the node has no key shares yet, first creates or joins a cluster and takes part in its key ceremony. Then runs the
+/// node.
 pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     let place = Place::new(&arguments.run.node.data_dir)?;
     flags::require_usable(&arguments.run).map_err(|error| wrong_usage(crate::errors::explain(&error)))?;

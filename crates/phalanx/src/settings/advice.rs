@@ -28,7 +28,8 @@ const LOOKALIKES: [(&[&str], &str); 4] = [
     (&["builder", "builder-proposals", "enable-builder", "payload-builder"], "Use builder-api instead"),
 ];
 
-/// Returns the advice for a name that is commonly mistaken for a node setting.
+/// If `name` is a setting of another command or client that operators often try on the node, such as `beacon-nodes`, returns a hint on what
+/// to use instead.
 pub(super) fn for_lookalike(name: &str) -> Option<&'static str> {
     LOOKALIKES.iter().find(|(names, _)| names.contains(&name)).map(|(_, advice)| *advice)
 }

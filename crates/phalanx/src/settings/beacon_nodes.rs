@@ -1,8 +1,14 @@
-//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`. If that list is overridden,
-//! for example by a flag over a config file, most such settings are dropped with a warning.
+//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`. If a config file's list is
+//! overridden, for example by a flag, such settings in that file are dropped with a warning.
 //!
-//! Three of them only cause a warning and still apply, as in earlier releases: the headers, the fallback beacon nodes and the spare
-//! (rate-limited) ones. They too are dropped if they come from a file that Phalanx found by itself in the node's directory.
+//! For compatibility with earlier releases, these cause a warning but still apply:
+//!
+//! - `beacon-node-headers`
+//! - `fallback-beacon-node-endpoints`
+//! - `spare-beacon-node-endpoints`
+//!
+//! That exception does not cover a config file that Phalanx found by itself in the node's directory, because earlier releases did not read
+//! such a file.
 
 use clap::Arg;
 

@@ -19,14 +19,17 @@ const DEFAULT: &str = ".charon";
 /// Default values do not count as set.
 struct Directory {
     path: PathBuf,
-    /// The value of `data-dir`, if it was set. It may differ from `path`, because setting `lock-file` can make the cluster lock's directory
-    /// the data directory.
+    /// The value of `data-dir`, if it was set. It may differ from `path`, the data directory actually used: if `lock-file` is set too, the
+    /// directory that contains that file may be used instead.
     named: Option<PathBuf>,
-    /// The directory in which earlier releases looked for any file whose path was not given.
+    /// The `.charon` directory, where earlier releases looked for the node's files, such as its private key. It is searched as a fallback
+    /// if no setting gives a file's path.
+    ///
+    /// `None` if the operator has located the node with `data-dir` and without `lock-file`. Only `data-dir` is searched then.
     legacy: Option<PathBuf>,
     /// Whether `lock-file` or `private-key-file` was given.
     has_named_files: bool,
-    /// Whether the operator selected this directory deliberately, by running the command in it or through `data-dir`.
+    /// Whether the operator selected this data directory deliberately: it is the current working directory, or `data-dir` names it.
     is_chosen: bool,
 }
 
@@ -107,8 +110,10 @@ impl Settings {
         Ok(Directory { path, named, legacy, has_named_files, is_chosen })
     }
 
-    /// Reads `phalanx.toml` in the node's directory. An invalid value in it is normally only a warning. But if the command runs in that
-    /// directory without `--config-file`, the file counts as the main config file, in which an invalid value is an error.
+    /// Reads `phalanx.toml` from the node's directory, unless it has already been read.
+    ///
+    /// An invalid value in the file is an error if `directory` is the current working directory and `--config-file` is not set. Otherwise
+    /// it is only a warning.
     fn read_node_file(&mut self, directory: &Path) -> anyhow::Result<()> {
         let own = directory.join(names::CONFIGURATION);
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
@@ -120,11 +125,13 @@ impl Settings {
 
     /// Returns the default for `validator-keys-dir`, if any.
     ///
-    /// `phalanx run` normally has no default, because it leaves signing to a separate validator client. The exception is a node that
-    /// `phalanx up` set up to sign by itself. Its own keystores are the default if the operator selected its directory, through `data-dir`
-    /// or by running the command there.
+    /// `phalanx run` normally has none, because it leaves signing to a separate validator client. It defaults to the node's own keystores
+    /// only if all of these hold:
     ///
-    /// The exception does not apply if `repeats_last_start` is true, because the value saved at the node's last start is then used.
+    /// - `phalanx up` set the node up to sign by itself.
+    /// - The operator selected the node's directory, through `data-dir` or by running the command there.
+    /// - The command is not reusing the settings from the node's last start (`repeats_last_start`), which already say where the keystores
+    ///   are.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(

@@ -77,8 +77,8 @@ impl Settings {
         }
     }
 
-    /// Returns help text for a missing `--beacon-node` error. A node that has started before does not need the flag, so the text explains
-    /// why it is needed here.
+    /// Returns help text for a missing `--beacon-node` error. The flag is normally optional, because a node saves its settings when it
+    /// starts. So the text explains that the data directory has no saved settings, or no node at all.
     pub(crate) fn help_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
         let place = self.place()?;
         if !self.lacks_beacon_node(usage) {
@@ -116,8 +116,8 @@ impl Settings {
             && missing.contains(&format!("--{ENDPOINTS} <URL>"))
     }
 
-    /// Resolves the paths of the data directory, cluster lock and ledger, and checks whether a node exists there. Returns `None` if the
-    /// command does not operate on a node, or has no permission to read the directory.
+    /// Returns the paths of the data directory, cluster lock and slashing protection database, and whether a node exists there. Returns
+    /// `None` if the command does not operate on a node, or has no permission to read the directory.
     fn place(&self) -> Option<Place> {
         let directory = self.path("data-dir")?;
         let lock = self.path("lock-file")?;

@@ -98,8 +98,8 @@ fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
 
 /// The result of merging a backed-up `fleet.toml` into the current one.
 pub(crate) struct Merged {
-    /// The text to write to `fleet.toml`, the settings that an operator's nodes share, when restoring a backup. It has the settings that
-    /// only the backup's copy contains, followed by the current file's text.
+    /// The new content of `fleet.toml` after a restore from backup. That file holds the settings that an operator's nodes share. The text
+    /// has the settings that only the backup's copy contains, followed by the current file's text.
     pub(crate) text: String,
     /// The names of the settings that are in the backed-up `fleet.toml`, but not in the current one.
     pub(crate) added: Vec<String>,
@@ -107,7 +107,8 @@ pub(crate) struct Merged {
     pub(crate) differing: Vec<String>,
 }
 
-/// Merges a backed-up `fleet.toml` into the current one. Returns `None` if either text is not valid TOML.
+/// Merges a backup of `fleet.toml`, the settings that an operator's nodes share, into the current text `present`. If both set the same key,
+/// the current value wins. Returns `None` if either text is not valid TOML.
 pub(crate) fn merge(present: &str, backed_up: &str) -> Option<Merged> {
     let known: toml::Table = toml::from_str(present).ok()?;
     let known: BTreeMap<String, toml::Value> =

@@ -1,5 +1,6 @@
-//! Tests every flag against the table of sample values for its kind (URL, duration, amount and so on): on the command line, as an
-//! environment variable and as a config key. The test fails for a flag that has no kind.
+//! Tests how every flag parses its values. This file has one table of sample inputs and expected outcomes for each kind of value (URL,
+//! duration, amount and so on). Each sample is tried on the command line, as an environment variable and as a config key. The test fails
+//! for a flag that has no kind assigned.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -181,10 +182,11 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// The flags that this module does not test, because they take plain numbers, free text, or values with a parser of their own.
+/// The flags that are exempt from this module's value parsing tests, because they take plain numbers, free text, or values with a parser of
+/// their own.
 ///
-/// Every other flag must take a type of value, such as a URL or a duration, for which `tables` returns test cases. Add a flag here only if
-/// none of those types fits.
+/// Every other flag is tested against the sample values for its type, such as a URL or a duration, unless it only takes a fixed set of
+/// values. Add a flag here only if the `tables` function has no samples that fit it.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \

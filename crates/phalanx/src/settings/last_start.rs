@@ -44,12 +44,14 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse. Returns
-    /// true if they serve as the command's base configuration.
+    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse.
     ///
-    /// Returns false if the file is missing or unreadable. Also returns false if the command starts the node and has been given a beacon
-    /// node, which is taken to mean a whole new configuration. Even then, `phalanx up` reuses the saved alert flags, and any flags that
-    /// still await migration from release 0.7.0.
+    /// Returns true if the command reuses the saved settings in general. Returns false in these cases:
+    ///
+    /// - The file is missing or unreadable.
+    /// - The command starts the node, and a beacon node is already configured. The operator is then assumed to have given a complete new
+    ///   configuration. `phalanx up` still reuses the saved alert flags, and flags remembered by Phalanx 0.7.0 that have not been moved
+    ///   into `phalanx.toml` yet.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -87,8 +89,12 @@ impl Settings {
         Ok(repeats)
     }
 
-    /// Returns true if this setting from `last-start.toml` should be reused. Only called when the command reuses saved settings by default,
-    /// so this function lists the exceptions.
+    /// Whether to reuse a setting that was saved at the node's last start. Beacon node settings are not reused if the beacon nodes have
+    /// changed. A command that starts the node also skips:
+    ///
+    /// - a value that disables a safety feature;
+    /// - a value from a config file, if the command has now read a config file other than the node's `phalanx.toml`;
+    /// - the keystores that `phalanx up` used, if a packaged service now uses `phalanx run`.
     fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
         let last = &self.last_start;
 
@@ -160,8 +166,8 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Returns true if the operator may have lost a setting by accident: its value in `last-start.toml` no longer applies, and nothing
-    /// shows that this was intended. A typical case is a flag that was passed at the last start and left out this time.
+    /// Returns true if the operator may have lost a setting by accident: the `value` saved at the node's last start is not in effect now,
+    /// and nothing shows that this was intended. A typical case is a flag that was passed at the last start and left out this time.
     ///
     /// Returns false if the operator gave a new or empty value, or edited the config file that supplied the old one.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {

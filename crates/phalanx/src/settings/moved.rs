@@ -49,12 +49,13 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves machine-specific addresses from the text of `phalanx.toml` (`own`) back to that of `last-start.toml`, when a backup is restored.
-/// This affects only lines that the automatic upgrade from 0.7.0 wrote. Returns the names of the settings that are lost because
-/// `last_start` is missing or invalid.
+/// Moves machine-specific addresses out of a restored `phalanx.toml` (`own`), because they may be wrong on a new machine. Only affects
+/// lines that Phalanx itself added when upgrading from 0.7.0.
 ///
-/// The addresses may be wrong on a new machine. In `phalanx.toml` they would always apply, whereas in `last-start.toml` they are dropped if
-/// the operator starts the node with a beacon node setting.
+/// The addresses go into `last-start.toml` (`last_start`), which stores the settings of the node's last start. There they apply only until
+/// the operator starts the node with a new configuration, meaning one that sets a beacon node.
+///
+/// Returns the names of the settings that are lost because `last_start` is missing or invalid.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };
     let (text, addresses) = without_machine_addresses(own);
@@ -72,7 +73,8 @@ pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&
     addresses.into_keys().collect()
 }
 
-/// Returns the path of this flag's file within the restored directory, or `None` if the backup does not have the file.
+/// Returns where a restore puts the file that `flag` points to, such as the cluster lock for `lock-file`. The path is relative to the
+/// restored node's directory. `None` if the backup does not have the file.
 fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     match flag {
         "lock-file" => Some(names::LOCK.to_owned()),

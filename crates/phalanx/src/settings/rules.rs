@@ -17,15 +17,16 @@ pub(super) enum Rule {
     /// Marks a command, such as `phalanx run`, that treats an invalid value for certain flags as a warning instead of an error. These are
     /// the flags that an earlier release ignored, such as `--p2p-relays`, so a leftover value must not stop the node from starting.
     ExcusesOnceIgnoredFlags,
-    /// An unreadable `phalanx.toml` in the node's directory is an error instead of a warning.
+    /// Marks a command, such as `phalanx up`, that fails if the `phalanx.toml` in the node's directory is unreadable. Other commands only
+    /// warn.
     NeedsNodeFile,
-    /// If `data-dir` is set, the command ignores a `lock-file` or `private-key-file` whose value is just the default path, such as
-    /// `.charon/cluster-lock.json`. It uses the file in `data-dir` instead.
+    /// Marks `phalanx up` and `phalanx check`. If `data-dir` is set, they ignore a `lock-file` or `private-key-file` whose value is just
+    /// the default path, such as `.charon/cluster-lock.json`. They use the file in `data-dir` instead.
     DropsDefaultPaths,
-    /// Marks a command, such as `phalanx up`, that always honours `data-dir` from an environment variable or a config file.
+    /// The command always honours `data-dir` from an environment variable or a config file. `phalanx up` is an example.
     ///
-    /// Other commands ignore those two sources if the default directory, `.charon`, contains a cluster lock, as earlier releases did. The
-    /// `--data-dir` flag applies either way.
+    /// For backward compatibility, other commands ignore such a value if the default directory, `.charon`, contains a cluster lock. All
+    /// commands honour the `--data-dir` flag.
     AlwaysTakesDataDir,
     /// The directory given with `--data-dir` must exist. This rule is for commands that work without a cluster lock, such as `phalanx
     /// status`. With a mistyped path, they would otherwise use the default settings, which may point at a different node.
@@ -33,23 +34,25 @@ pub(super) enum Rule {
     /// The command fails if it is ambiguous which node is meant: an environment variable or a config file sets `data-dir` to one node,
     /// while the default directory, `.charon`, contains another. The operator must then choose with `--data-dir`.
     RefusesTwoNodes,
-    /// If the command is given a cluster file as an argument, it ignores the local node's settings. The file may belong to a different
-    /// cluster or network.
+    /// Marks `phalanx cluster`, which ignores the local node's settings if it is given a cluster lock or definition file as an argument.
+    /// The file may belong to a different cluster or network.
     TakesAnyClusterFile,
-    /// The command sets up a node, so the data directory need not contain one yet. It also gets two defaults: the node listens on the
-    /// standard P2P port, and signs with its own keystores.
-    SetsUpNode,
-    /// Marks `phalanx check`, which assumes that the node will be started with `phalanx up`. So by default, it checks a node that listens
-    /// on the standard P2P port and signs with its own keystores.
+    /// The command sets up a node, so the data directory need not contain one yet. Applies to `phalanx up`.
     ///
-    /// The assumption is dropped in any of these cases:
+    /// This rule also changes two defaults: the node listens on the standard P2P port, and signs with local keystores instead of through a
+    /// validator client.
+    SetsUpNode,
+    /// The command uses the same defaults as `phalanx up`: the node listens on the standard P2P port and signs with its own keystores.
+    /// Applies to `phalanx check`, which assumes that the node will be started with `up`.
+    ///
+    /// This rule has no effect in any of these cases:
     ///
     /// - The settings of the node's last start are reused from `last-start.toml`.
     /// - `lock-file` or `private-key-file` is set.
-    /// - The data directory looks like Charon's.
+    /// - The data directory appears to have been created by Charon, Obol's distributed validator client.
     AssumesSetUp,
-    /// Marks `phalanx check` and `phalanx config check`, which use the defaults of `phalanx up` if the node was last started with `up`.
-    /// With those defaults, the node listens on the standard P2P port and signs with its own keystores.
+    /// If the node was last started with `phalanx up`, the command uses the same defaults as `up`: the node listens on the standard P2P
+    /// port and signs with its own keystores. Applies to `phalanx check` and `phalanx config check`.
     FollowsLastStart,
     /// The command accepts and ignores the flags of Charon's `create dkg` that are listed in `IGNORED_BY_DKG`. Commands that run a node
     /// have their own list, `IGNORED`, for the flags of Charon's `run`.

@@ -68,8 +68,8 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
 
 /// Pairs `(setting, prerequisite)`, where the node setting has no effect unless the prerequisite is also set.
 ///
-/// The limits on builder bids are deliberately absent. They can apply without `builder-api`, because this node may also get bids through
-/// its peers' settings, or from builders that the cluster has agreed on.
+/// The settings that limit builder bids are deliberately not listed as needing `builder-api`. Even without it, this node may get bids from
+/// builders that its peers have configured, or that the cluster has agreed on.
 const NEEDS: [(&str, &str); 9] = [
     ("builder-urls", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
@@ -83,7 +83,8 @@ const NEEDS: [(&str, &str); 9] = [
 ];
 
 impl Settings {
-    /// Returns the reason why the command ignores this Charon flag, or `None` if it is not an ignored flag.
+    /// Returns the reason why the command ignores the flag `name`, or `None` if it is not an ignored flag. Such flags are accepted only for
+    /// compatibility with Charon, Obol's distributed validator client.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
         let table = if self.follows(Rule::IgnoresCeremonyFlags) {
             IGNORED_BY_DKG
@@ -143,7 +144,10 @@ impl Settings {
         Ok(())
     }
 
-    /// Reports a setting that was given to a node but belongs to the command `other`.
+    /// Warns that a setting in the node's configuration has no effect, because it belongs to another `phalanx` subcommand, named `other`.
+    ///
+    /// If `phalanx up` takes the setting, it may still be needed to set up the cluster. It is then queued for `report_set_up_settings`,
+    /// which decides whether to warn.
     fn report_foreign(&mut self, setting: &Setting, other: &str) {
         let name = setting.name.as_str();
         if self.program.find_subcommand("up").is_some_and(|up| has_variable(up, name)) {

@@ -21,8 +21,8 @@ use crate::arguments::values::{
 };
 use crate::errors::wrong_usage;
 
-/// Flags that the first release of `phalanx run` accepted but ignored, even with an invalid or missing value. Such a value must not stop a
-/// node from starting.
+/// Flags that the first release of Phalanx accepted in `phalanx run` without using or checking them. So that existing setups still start,
+/// `run` ignores an invalid or missing value for these flags instead of failing.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
 /// The name of the flag for the CA file that validator clients' TLS certificates are checked against. An empty value does not turn the
@@ -57,7 +57,8 @@ const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
 ];
 
 impl Settings {
-    /// Normalises and validates a setting for one of the command's flags, and puts it into effect unless it is empty.
+    /// Normalises and validates a value for one of the command's flags, and stores it for the command to use. An empty value leaves the
+    /// flag unset, or is an error if the flag must not be empty.
     pub(super) fn take(&mut self, mut setting: Setting) -> anyhow::Result<()> {
         let flag = self.flag(&setting.name).expect("only flags of the command are taken").clone();
         let is_flag = setting.origin == Origin::Flag;
@@ -159,8 +160,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Resolves a path setting. Expands the home directory if no shell did. A relative path from a file in the node's directory is resolved
-    /// against that directory.
+    /// Resolves a path setting. Expands the home directory if no shell did. If the setting comes from a config file in the node's
+    /// directory, a relative path is resolved against that directory.
     fn whole_path(&mut self, setting: &Setting) -> anyhow::Result<PathBuf> {
         let path = PathBuf::from(&setting.value);
         if let Some(rest) = path::below_home(&path) {
@@ -239,8 +240,8 @@ fn is_one_number(list: &str) -> bool {
     })
 }
 
-/// Splits one comma-separated item into URLs at whitespace and semicolons. Leaves it whole unless every part looks like an address, because
-/// a space may be part of a password.
+/// Splits `item` into URLs at whitespace and semicolons. The caller has already split the list at commas. Leaves `item` whole unless every
+/// part looks like an address, because a space may be part of a password.
 fn addresses(item: &str) -> Vec<String> {
     let words =
         item.split(|letter: char| letter.is_whitespace() || letter == ';').filter(|word| !word.is_empty());

@@ -76,7 +76,7 @@ impl Inclusion {
         self.votes = self.votes.split_off(&(slot, ValidatorIndex(0)));
     }
 
-    /// Returns the block at this slot, if one was added.
+    /// Returns the block at this slot, if it was recorded with `add_block`.
     pub fn block(&self, slot: Slot) -> Option<&Block> {
         self.blocks.get(&slot)
     }
@@ -119,7 +119,8 @@ impl Inclusion {
         })
     }
 
-    /// Returns the members of the slot's payload timeliness committee. Their positions in the committee are not known.
+    /// Returns the members of the slot's payload timeliness committee. Their positions in the committee are not known, because the Beacon
+    /// API's duties do not include them.
     pub fn payload_committee(&self, slot: Slot) -> impl Iterator<Item = ValidatorIndex> {
         let duties = self.duties.get(&self.epoch_of(slot)).into_iter();
         let members = duties.flat_map(|duties| &duties.payload_committee);

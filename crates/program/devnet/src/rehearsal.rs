@@ -17,7 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum response size. A response may list the exits of all validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Submits deposits to the chain, which queues either all or none. Returns how many of them top up an earlier deposit.
+/// Submits deposits to the local test chain at the address `chain`, which queues either all or none. Returns how many of them are top-ups,
+/// for validators that already have a deposit.
 ///
 /// # Errors
 /// [`Error::Rehearsal`]: the chain does not respond, or rejects a deposit.

@@ -30,7 +30,7 @@ use url::Url;
 use self::protection::Protection;
 use self::request::Request;
 
-/// The maximum request size. Under Gloas, a request can contain a whole execution payload.
+/// The maximum request size, in bytes. Under Gloas, a request can contain a whole execution payload.
 const REQUEST_MAX: usize = 32 << 20;
 
 /// A running mock remote signer. It stops when dropped.
@@ -50,7 +50,8 @@ pub struct SignerFaults {
     pub wrong_signatures: bool,
     /// Behave as if all keys were lost, as after a restart with a different configuration.
     pub no_keys: bool,
-    /// Reject `AGGREGATE_AND_PROOF_V2`, which is not in the API specification, as an unknown type.
+    /// Behave like a signer that does not know the newer request type `AGGREGATE_AND_PROOF_V2`, and reject it. That type is not in the
+    /// remote signing API specification.
     pub only_older_types: bool,
 }
 

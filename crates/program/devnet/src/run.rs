@@ -111,7 +111,8 @@ struct Run {
     timing: Timing,
     /// The nodes that were running in each slot that has not been tallied yet.
     running: BTreeMap<Slot, Vec<usize>>,
-    /// An address that one of the devnet's nodes connected to directly, bypassing the simulated network links.
+    /// An address that one of the devnet's nodes connected to directly, bypassing the simulated network links. The final report lists this
+    /// as a problem, because it distorts the run's timings and byte counts.
     bypassed: Option<SocketAddr>,
     signing: Signing,
     unsigned_data: Arc<UnsignedDataLog>,
@@ -123,8 +124,8 @@ struct Run {
     _relay: Option<Relay>,
     /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
-    /// The files of the clusters from before each operator replacement. They are kept because the first `Files` may own a temporary
-    /// directory, which is deleted on drop and also contains the later clusters' directories.
+    /// The files of the clusters from before each operator replacement. They are kept because all later clusters live inside the original
+    /// cluster's directory. If that directory is temporary, dropping the original `Files` deletes it.
     previous: Vec<Files>,
 }
 

@@ -18,8 +18,8 @@ use super::figures::{PaidDuty, Proposal, Totals};
 use super::journal::{Seen, SeenDuty, ShortKey};
 use super::shared_losses::{SOURCE_SLOTS, own_loss};
 
-/// The maximum number of `Loss` records kept per epoch, for each kind of duty. A record groups the duties that lost rewards for the same
-/// reason. The limit bounds the size of the earnings database even if duties fail all year.
+/// For each kind of duty, the maximum number of lost-reward records (`Loss`) stored per epoch. A record groups the duties that lost rewards
+/// for the same reason. The limit bounds the size of the earnings database even if duties fail all year.
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
 
 /// The largest plausible payload value in Gwei (100,000 ETH). Larger reported values are ignored.
@@ -31,8 +31,8 @@ const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
 pub struct Payments {
     /// The epoch in which the rewards were paid.
     pub epoch: Epoch,
-    /// The root of the latest block at the end of the epoch. It identifies the chain on which these rewards were paid, so any reorg that
-    /// changes them also changes this root.
+    /// The root of the latest block at the end of `epoch`. It identifies the branch on which that epoch's rewards were paid, so any reorg
+    /// that changes them also changes this root.
     pub anchor: Root,
     /// The canonical blocks of `epoch`, by slot, including those proposed by validators outside the cluster.
     pub blocks: BTreeMap<Slot, PaidBlock>,
@@ -58,7 +58,7 @@ pub struct PaidBlock {
 }
 
 impl Payments {
-    /// Returns true if the epoch has an empty slot and its proposers are unknown, so the cluster may have missed a block.
+    /// Returns true if the epoch has an empty slot and the epoch's proposer schedule is unknown, so the cluster may have missed a block.
     pub fn lacks_proposers(&self, spec: &Spec) -> bool {
         self.proposers.is_none() && (self.blocks.len() as u64) < spec.slots_per_epoch
     }
@@ -174,7 +174,8 @@ impl Accounts {
         clerk.accounts
     }
 
-    /// Returns true if all of the cluster's rewards and missed blocks in the epoch are known.
+    /// Returns true if no data was missing for the epoch that this struct covers: all of the cluster's rewards are known, and so is whether
+    /// it missed any blocks.
     pub fn is_complete(&self) -> bool {
         self.is_complete
     }
@@ -185,8 +186,8 @@ impl Accounts {
         EpochRewards { epoch: self.epoch, ..self.rewards }
     }
 
-    /// Limits the records of lost rewards for this kind of duty to `kept`. The largest losses stay. The others are added to the smallest
-    /// one that stays, so the total is unchanged.
+    /// Reduces the records of lost rewards for this kind of duty to at most `kept`. The `kept - 1` largest losses stay as they are. All
+    /// others are merged into one record, so the total is unchanged.
     fn fold_losses(&mut self, duty: PaidDuty, kept: usize) {
         let mut losses: Vec<Lost> = self.losses.extract_if(.., |loss| loss.duty == duty).collect();
         losses.sort_by_key(|loss| std::cmp::Reverse(loss.gwei));
@@ -206,7 +207,7 @@ struct Clerk<'a> {
     threshold: usize,
 }
 
-/// The result of one validator's duty, ready to be added to the accounts.
+/// The result of one validator's duty, ready to be added to the epoch's earnings and losses (`Accounts`).
 struct Entry<'a> {
     duty: PaidDuty,
     validator: &'a Validator,
@@ -411,8 +412,8 @@ fn balance(validator: &Validator) -> u64 {
 /// The rewards for a perfect attestation in an epoch, by effective balance.
 struct Rates<'a> {
     listed: &'a BTreeMap<u64, AttestationReward>,
-    /// One effective balance and its ideal reward. It is scaled to get the reward for a balance that the `listed` map lacks, since rewards
-    /// are proportional to the effective balance.
+    /// One effective balance and its ideal reward. Rewards are proportional to the effective balance, so this pair gives the ideal reward
+    /// for any balance that has no entry in the `listed` field.
     sample: Option<(u64, AttestationReward)>,
 }
 

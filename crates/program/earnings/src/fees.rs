@@ -14,11 +14,10 @@ use crate::received::{Bound, Execution, FeeEvidence, Received, UnknownReason};
 #[cfg(test)]
 mod tests;
 
-/// The minimum value (0.01 ETH) of this node's candidate block for a comparison with the block that the cluster proposed. The candidate is
-/// the block that this node fetched for the same slot.
+/// The threshold (0.01 ETH) below which this node's candidate block is not used to detect underpayment. The candidate is the block that
+/// this node fetched for the slot, which may differ from the one that the cluster proposed.
 ///
-/// A proposed block counts as underpaid if it paid less than half of the candidate's value. That rule does not apply if the candidate is
-/// worth less than this minimum.
+/// If the candidate is worth at least this much, a proposed block that paid less than half of the candidate's value counts as underpaid.
 const NOTABLE_GWEI: u64 = 10_000_000;
 
 /// The result of checking whether a block's fees reached the fee recipient.
@@ -32,10 +31,10 @@ pub enum FeeOutcome {
     Underpaid,
     /// The fees went to another address, and the chain shows that the fee recipient received nothing.
     Diverted,
-    /// The block earned no fees because of its execution payload. Either the payload is not on the chain, or it is empty although there
-    /// were fees to earn.
+    /// The block earned no fees. Either its execution payload is not on the chain, or the payload is empty although there were fees to
+    /// earn.
     Missing,
-    /// The outcome cannot be determined from the chain, or no beacon node returned the data.
+    /// It is unknown whether the fee recipient was paid: the chain does not show it, or no beacon node returned the data.
     #[default]
     #[serde(other)]
     Unknown,
@@ -59,7 +58,8 @@ pub struct Fee {
     pub paid_gwei: Option<u64>,
     /// How `paid_gwei` was determined, such as from a transaction receipt or from the fee recipient's balance.
     pub evidence: FeeEvidence,
-    /// What this node's own block for the slot would have paid, if it had one.
+    /// What the candidate block that this node fetched for the slot would have paid the fee recipient, in Gwei. `None` if this node had no
+    /// candidate.
     pub own_block_gwei: Option<u64>,
     /// The operator whose node chose the block as consensus leader, if known. Always `None` if `outcome` is `Unknown`, so that no operator
     /// is blamed without evidence.
@@ -74,8 +74,9 @@ pub struct Fee {
     /// The amount that the builder promised to transfer to the fee recipient within the execution payload. It is in addition to `bid_gwei`,
     /// but the protocol does not enforce it. `None` unless the block has a builder's bid (Gloas).
     pub promised_gwei: Option<u64>,
-    /// `promised_gwei`, capped at the cluster's limit for this builder. A builder can break its promise, so the cluster counts only this
-    /// much of it when comparing bids. The limit is the one that was in effect when the block's fees were checked.
+    /// The part of the builder's promised payment (`promised_gwei`) that the cluster counts when comparing bids. A builder can break its
+    /// promise, so the cluster configures a cap for each builder. This value uses the cap that was in effect when the block's fees were
+    /// checked.
     pub trusted_gwei: Option<u64>,
     /// The amount that the payload paid towards `promised_gwei`, if known.
     pub promise_paid_gwei: Option<u64>,
@@ -84,7 +85,7 @@ pub struct Fee {
 /// Whether the chain adopted the payload that a Gloas bid committed to, and what the node knows about it.
 #[derive(Clone, Copy, Debug)]
 pub enum BidPayload<'a> {
-    /// The next block does not build on the payload.
+    /// The bid's execution payload did not become part of the chain, because the following beacon block does not build on it.
     Dropped,
     /// The payload became part of the chain, because the next block builds on it. But this node could not fetch the payload's contents.
     Adopted,
@@ -105,15 +106,15 @@ impl FeeOutcome {
         }
     }
 
-    /// Returns true if the operators need to investigate this outcome.
+    /// Returns true if the fees were underpaid, diverted or missing, which the operators need to investigate.
     pub fn is_fault(self) -> bool {
         !matches!(self, FeeOutcome::Paid | FeeOutcome::Unknown)
     }
 }
 
 impl Fee {
-    /// Checks the fees of a block that contains its payload. `recipients` are the valid fee recipients for the block's epoch. `execution`
-    /// is `None` if no execution client is configured.
+    /// Checks whether a pre-Gloas block, which contains its payload, paid the fee recipient, and returns `self` with the result filled in.
+    /// `recipients` are the valid fee recipients for the block's epoch. `execution` is `None` if no execution client is configured.
     #[must_use]
     pub fn of_payload(self, payload: &Payload, recipients: &[Address], execution: Option<&Execution>) -> Fee {
         let fee = Fee { named_address: Some(payload.fee_recipient), ..self };
@@ -145,10 +146,11 @@ impl Fee {
         }
     }
 
-    /// Checks the fees of a Gloas block. `signer` is the builder on the cluster's list whose key signed the bid.
+    /// Checks whether a Gloas block paid the fee recipient, and returns `self` with the result filled in. `signer` is the builder on the
+    /// cluster's list whose key signed the bid.
     ///
-    /// A bid may promise a payment inside the payload. When bids are compared, such a promise counts only up to the builder's
-    /// `trusted_gwei` limit. This check ignores that limit: the builder owes the full amount that it promised.
+    /// The builder owes the whole `execution_payment` that its bid promises to pay inside the payload. The cap on such promises
+    /// (`trusted_gwei`) applies only when the cluster compares bids, and does not reduce what is owed.
     #[must_use]
     pub fn of_bid(
         self,
@@ -226,8 +228,8 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
 
-    /// Marks the outcome as unknown for this reason. Also clears `leader`, the operator who chose the block, so that nobody is blamed
-    /// without evidence.
+    /// Records that it is unknown whether the block paid the fee recipient, and why. Also clears `leader`, the operator who chose the
+    /// block, so that nobody is blamed without evidence.
     #[must_use]
     pub fn unknown(self, reason: UnknownReason) -> Fee {
         Fee { outcome: FeeOutcome::Unknown, reason: Some(reason), leader: None, ..self }

@@ -27,9 +27,9 @@ pub struct Summary {
     pub days: Vec<Day>,
     /// The last 64 epochs, the oldest first.
     pub epochs: Vec<EpochEarnings>,
-    /// The attestations of the last 24 hours.
+    /// The attestation counts per epoch, and the total earnings, for the last 24 hours.
     pub last_day: LastDay,
-    /// Whether recent attestations show a lasting loss of rewards, beyond the usual rate of losses.
+    /// Whether recent attestation rewards are normal. It reports a shortfall if they persistently fall more than 4% short of the maximum.
     #[serde(skip)]
     pub earning: Earning,
     /// Each validator's totals for the last 30 days, sorted by index.
@@ -38,7 +38,8 @@ pub struct Summary {
     pub proposals: Vec<Proposal>,
     /// The last 50 records of duties that earned less than the maximum reward, newest first.
     pub losses: Vec<Loss>,
-    /// Each operator's participation over the last 30 days: current operators by position, then departed ones.
+    /// How many of the cluster's attestations each operator signed in the last 30 days. Current operators come first, in cluster lock
+    /// order, followed by departed ones.
     pub operators: Vec<Participation>,
 }
 
@@ -47,14 +48,14 @@ pub struct Summary {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct LastDay {
-    /// The epoch of the first entry of `attestations`.
+    /// The epoch that `attestations[0]` describes. Each further element describes the next epoch.
     pub first_epoch: u64,
-    /// For each epoch: the number of attestations due, the number included, and how many of those were late or incorrect. `None` if this
-    /// node has no data for the epoch.
+    /// Three attestation counts for each epoch: `[due, included, included but late or incorrect]`. `None` if this node has no data for the
+    /// epoch.
     pub attestations: Vec<Option<[i64; 3]>>,
     /// The total earned from all duties.
     pub earned_gwei: i64,
-    /// The total that all duties would have earned with no losses.
+    /// The consensus rewards that the cluster would have earned in these 24 hours if it had performed every duty perfectly.
     pub possible_gwei: i64,
 }
 
@@ -73,7 +74,8 @@ pub struct Report {
     pub validators: Vec<ValidatorEarnings>,
     /// The cluster's block proposals in the report's time range, newest first.
     pub proposals: Vec<Proposal>,
-    /// The fee checks of the cluster's blocks, newest first. Blocks that this node has not checked are omitted.
+    /// For each of the cluster's blocks, the result of checking whether it paid the fee recipient, newest first. Blocks that this node has
+    /// not checked are omitted.
     pub fees: Vec<crate::fees::Fee>,
     /// The records of duties in the report's time range that earned less than the maximum reward, newest first.
     pub losses: Vec<Loss>,
@@ -122,9 +124,11 @@ pub struct Totals {
     pub blocks: i64,
     /// The number of missed proposals.
     pub missed_blocks: i64,
-    /// The part of `execution_reported_gwei` that this node has verified on the chain.
+    /// The execution rewards that this node has verified on the chain as paid to the fee recipient. They are also counted in
+    /// `execution_reported_gwei`.
     pub verified_fees_gwei: i64,
-    /// The total by which blocks underpaid the fee recipient. Not included in `possible_gwei`.
+    /// The execution rewards that the fee recipient was owed but did not receive. Not included in `possible_gwei`, which covers only
+    /// consensus rewards.
     pub lost_fees_gwei: i64,
 }
 
@@ -269,10 +273,11 @@ pub struct Proposal {
     pub consensus_gwei: Option<i64>,
     /// The amount that the payload pays the fee recipient, if this node knows or can estimate it.
     pub execution_gwei: Option<i64>,
-    /// Whether `execution_gwei` is only an estimate. An estimate is either what this node's own candidate block would have paid, or an
-    /// upper bound on the actual payment.
+    /// Whether the execution reward in `execution_gwei` is only an estimate. For example, if the cluster chose another node's block, this
+    /// node uses the value of the block that it fetched itself. If the chain does not show the exact payment, the estimate may be an upper
+    /// bound.
     pub is_execution_estimated: bool,
-    /// Whether this node has verified `execution_gwei` on the chain.
+    /// Whether this node has verified on the chain that the fee recipient received the amount in the `execution_gwei` field.
     pub is_execution_verified: bool,
     /// The proposal's timeline as this node observed it: when the block was requested, agreed on, signed and published. `None` if the node
     /// has no record of it.
@@ -303,20 +308,22 @@ impl PaidDuty {
     }
 }
 
-/// A group of duties in one epoch that earned less than was possible, for the same reason and with the same operators missing.
+/// A group of duties in one epoch that earned less than the maximum reward. They have the same reason for the loss, and the same set of
+/// operators who did not take part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Loss {
-    /// The slot of the earliest duty that this `Loss` covers, or the epoch's first slot if this node did not observe the duties.
+    /// The slot of the earliest duty that this `Loss` covers. If this node has no record of performing or missing those duties, it is the
+    /// epoch's first slot.
     pub slot: u64,
     /// The start time of `slot`, in Unix seconds.
     pub time: u64,
-    /// The kind of duty.
+    /// The kind of duty that lost rewards: attestation, sync committee message or block proposal.
     pub duty: PaidDuty,
     /// How many duties earned less than the maximum reward for this `reason`. A `Loss` groups such duties within one epoch.
     pub count: u64,
     /// The index of the validator that lost the rewards. `None` unless all duties grouped in this `Loss` belong to one validator.
     pub validator: Option<u64>,
-    /// The possible reward minus the earned reward.
+    /// The maximum reward for the duties in this group, minus what they earned.
     pub lost_gwei: i64,
     /// The reason code, which `reason_text` explains.
     pub reason: String,
@@ -329,23 +336,24 @@ pub struct Loss {
 pub struct Participation {
     /// The operator's name.
     pub name: String,
-    /// The operator's position in the current lock, or `None` if they have left the cluster.
+    /// The operator's zero-based index in the current cluster lock, or `None` if they have left the cluster.
     pub position: Option<usize>,
     /// The public key of the operator's node, in hex. It identifies the operator across cluster changes.
     pub node_key: String,
-    /// The number of attestations for which this node received a quorum of partial signatures. Counts only the time during which the
-    /// operator in `name` was in the cluster.
+    /// The number of attestations that this operator was expected to sign. These are the cluster's attestations for which this node
+    /// received a quorum of partial signatures while the operator was a member.
     pub attestations: i64,
     /// How many of the attestations counted in the `attestations` field the operator signed. A partial signature counts only if it reached
     /// this node within one epoch of the attestation's slot.
     pub signed: i64,
-    /// The number of duties with lost rewards in which the operator in `name` did not take part. The count is based on the local node's
-    /// observations.
+    /// How many of the cluster's duties lost rewards while this operator was absent from them. A duty lost rewards if it earned less than
+    /// the maximum. The operator was absent if the local node did not see them take part in that duty.
     pub missing_in_losses: i64,
 }
 
 impl Participation {
-    /// Returns the percentage of attestations that the operator signed.
+    /// Returns the percentage of the cluster's attestations that the operator signed: `signed` out of `attestations`. `None` if there were
+    /// none.
     pub fn percent(&self) -> Option<f64> {
         percent(self.signed, self.attestations)
     }

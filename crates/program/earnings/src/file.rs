@@ -28,7 +28,8 @@ pub(super) const VERSION: i64 = 1;
 /// The number of days of earnings history to keep, in addition to today.
 pub(super) const KEPT_DAYS: u32 = 366;
 
-/// The number of epochs for which attestation inclusion is retained: one day on Gnosis Chain, which has the shortest epochs.
+/// The number of epochs for which the earnings database keeps attestation inclusion counts. They must cover a day on every network, so this
+/// is one day on Gnosis Chain, which has the shortest epochs.
 pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
 
 /// The names of the database tables that are pruned, each with its row limit.
@@ -84,7 +85,7 @@ pub enum FileError {
     /// The file's contents are corrupt.
     #[error("the file is corrupt")]
     Damaged,
-    /// The file holds the history of a different chain.
+    /// The file holds the earnings history of a different chain.
     #[error("the file belongs to a different chain")]
     OtherChain,
     /// The file was written by a newer release.
@@ -116,7 +117,7 @@ pub struct HistoryFile {
     operators: Vec<String>,
 }
 
-/// Which epochs the history already contains, so that the collector knows what is left to fetch.
+/// Which epochs the earnings database already contains, so that the task that fetches rewards knows what is left to fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// The first epoch that the history covers. `None` until a validator is active.
@@ -130,8 +131,8 @@ pub struct Progress {
     pub incomplete: BTreeSet<Epoch>,
 }
 
-/// Returns every absolute path that may be opened for a history at `path`: the database, its SQLite journal and its damaged copy. Paths
-/// with symlinks resolved are included, because SQLite resolves them first.
+/// Returns every absolute path that may be opened for the earnings database at `path`: the file itself, its SQLite journal, and the
+/// `.damaged` name to which a corrupt database is moved. Paths with symlinks resolved are included, because SQLite resolves them first.
 pub fn files(path: &Path) -> Vec<PathBuf> {
     let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let in_real_directory = || Some(whole.parent()?.canonicalize().ok()?.join(whole.file_name()?));
@@ -155,7 +156,7 @@ pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
     }
 }
 
-/// Creates the history's tables in an empty database.
+/// Creates the tables of the earnings history in an empty database.
 pub(super) fn create_tables(file: &Connection) -> rusqlite::Result<()> {
     file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
     file.execute_batch(LATER_TABLES)?;
@@ -176,7 +177,8 @@ pub(super) fn signed(number: u64) -> i64 {
     reason = "each operation fails, and changes nothing, if the file cannot be read or written"
 )]
 impl HistoryFile {
-    /// Creates a handle for the history at `path`, without opening the file. `operators` holds the current operators' node keys.
+    /// Creates a handle for the earnings database at `path`, without opening the file. `operators` holds the public identity key of each
+    /// current operator's node, in hex.
     pub fn new(path: PathBuf, spec: &Spec, operators: Vec<String>) -> HistoryFile {
         HistoryFile {
             path,
@@ -219,7 +221,8 @@ impl HistoryFile {
         Ok(aside)
     }
 
-    /// Returns which epochs the file contains, starting at `from`.
+    /// Returns the epochs from `from` onwards that the earnings database contains. The result also has the history's first epoch, and all
+    /// stored epochs that are not finalized yet.
     pub fn progress(&self, from: Epoch) -> Result<Progress, FileError> {
         let file = connect(&self.path)?;
         let epoch = |number: i64| Epoch(number.cast_unsigned());
@@ -238,7 +241,7 @@ impl HistoryFile {
         Ok(Progress { first: first.map(epoch), stored, open, incomplete })
     }
 
-    /// Sets the history's first epoch, unless it is already set.
+    /// Sets the first epoch that the earnings history covers, unless it is already set.
     pub fn begin(&self, epoch: Epoch) -> Result<(), FileError> {
         self.write(|file| {
             Ok(file
@@ -309,14 +312,14 @@ impl HistoryFile {
         self.write(|file| Ok(file.execute(QUERY, row).map(drop)?))
     }
 
-    /// Returns true if the history records whether this block paid the fee recipient. A stored result with the outcome `Unknown` does not
-    /// count.
+    /// Returns true if the earnings database has a conclusive fee check for this block, whether or not the fee recipient was paid. A stored
+    /// result with the outcome `Unknown` does not count.
     pub fn has_fee(&self, slot: eth::Slot, block: Root) -> Result<bool, FileError> {
         let query = "SELECT 1 FROM fees WHERE slot = ? AND block = ? AND is_known";
         Ok(connect(&self.path)?.prepare(query)?.exists(params![signed(slot.0), block.0])?)
     }
 
-    /// Reverts an epoch that a reorg has changed.
+    /// Removes an epoch's stored earnings, and subtracts them from the daily totals, because a reorg has changed the epoch.
     pub fn take_back(&self, epoch: Epoch) -> Result<(), FileError> {
         self.write(|file| self.remove(file, epoch))
     }
@@ -423,8 +426,8 @@ impl HistoryFile {
         self.operators.iter().map(|key| id.query_row([key], |row| row.get(0))).collect()
     }
 
-    /// Deletes an epoch's rows from the database, and subtracts the epoch from its day's totals. Does nothing if the epoch is stored as
-    /// finalized.
+    /// Deletes an epoch's stored rewards, proposals and losses, and subtracts the epoch from its day's totals. Does nothing if the epoch is
+    /// stored as finalized, because a reorg cannot change it.
     fn remove(&self, file: &Connection, epoch: Epoch) -> Result<(), FileError> {
         let mut added = file.prepare_cached("SELECT added FROM open_epochs WHERE epoch = ?")?;
         let Some(added) = added.query_row([signed(epoch.0)], |row| row.get::<_, String>(0)).optional()?

@@ -17,8 +17,8 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Returns the proposal with its best known execution reward. That is the result of the on-chain fee check if there is one, and
-    /// otherwise the beacon node's prediction.
+    /// Returns the record of this block proposal, with its best known execution reward. That is the payment to the fee recipient found on
+    /// chain, if there is one, and otherwise the beacon node's prediction.
     pub(crate) fn proposal(&self) -> Proposal {
         let forecast = self.forecast.clone();
         let Some(fee) = &self.fee else { return forecast };
@@ -70,8 +70,8 @@ impl Block {
         })
     }
 
-    /// Updates `totals` with the on-chain check of this block's fees. Subtracts the execution reward that the beacon node had predicted,
-    /// adds the best known amount instead, and counts any underpayment as lost fees.
+    /// Corrects `totals` with what the chain shows that this block paid the fee recipient. That amount, if known, replaces the execution
+    /// reward that the beacon node had predicted. Any underpayment counts as lost fees.
     pub(crate) fn correct(&self, totals: &mut Totals) {
         let forecast = self.forecast.execution_gwei.unwrap_or(0);
         totals.add(fees_of(&self.forecast, forecast.saturating_neg()));

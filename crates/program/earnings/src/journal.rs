@@ -18,7 +18,7 @@ const EPOCHS: u64 = 5;
 #[derive(Debug, Default)]
 pub struct Journal {
     seen: Mutex<Seen>,
-    /// Each operator's count of signed attestations since the last `take_signatures`.
+    /// How many partial attestation signatures each operator has contributed since the last `take_signatures`.
     signatures: Mutex<Signatures>,
     connected: Mutex<BTreeSet<PeerIndex>>,
 }
@@ -28,15 +28,17 @@ pub struct Journal {
 pub struct Seen {
     /// What this node saw of each duty. The `Arc` lets the task that fetches rewards take a snapshot without copying the entries.
     pub(super) duties: BTreeMap<Duty, Arc<SeenDuty>>,
-    /// The cluster's proposers, for the epochs whose duties a beacon node has reported.
+    /// The slots in which the cluster's validators must propose, each with its validator. Covers only the epochs whose duties a beacon node
+    /// has reported.
     pub(super) proposers: BTreeMap<Epoch, BTreeMap<Slot, ValidatorIndex>>,
-    /// The slots without a block, in the recent epochs for which the rewards collector has fetched the chain's data.
+    /// The slots without a block, as found when fetching the rewards of the last few epochs. They show which attestations could not have
+    /// been included in time.
     pub(super) empty_slots: BTreeSet<Slot>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct SeenDuty {
-    /// This node and the peers that were connected when the duty began.
+    /// The nodes that were online when the duty began: this node itself, and every peer connected to it at that time.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
     /// The validators that have completed or missed this duty. A validator that signs several messages for the duty appears once for each,
     /// such as once per subcommittee for sync contributions. A `Vec` keeps this compact, because a large cluster has a hundred thousand
@@ -76,16 +78,18 @@ pub(super) struct Miss {
     pub(super) absent: Option<Vec<PeerIndex>>,
 }
 
-/// Attestation signature counts, from which each operator's participation rate is computed.
+/// Counts of the cluster's attestations, and of how many of them each operator contributed a partial signature to. The operators'
+/// participation rates are computed from these.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Signatures {
-    /// For each epoch: the number of attestations counted, and how many of them each operator signed.
+    /// For each epoch: the number of attestations that a quorum of operators signed, and how many of them each operator signed, by peer
+    /// index.
     pub(super) epochs: BTreeMap<Epoch, (usize, Vec<usize>)>,
 }
 
 impl Signatures {
-    /// Adds the attestations of a finished duty to each operator's participation count. Only attestations that a quorum signed are counted.
-    /// The others may have failed before signing began, so a missing signature would not be the operator's fault.
+    /// Adds the attestations of a finished duty to each operator's participation count. An attestation that fewer than a quorum of
+    /// operators signed is skipped. It may have failed before signing began, in which case a missing signature is not the operator's fault.
     fn count(&mut self, tally: &Tally, spec: &Spec) {
         if tally.partials.is_empty() {
             return;
@@ -183,7 +187,8 @@ impl Journal {
         known.extend(empty);
     }
 
-    /// Updates the set of connected peers.
+    /// Updates the set of connected peers. It is recorded when each duty begins, so that the operators who were offline can be named if the
+    /// duty loses rewards.
     pub fn set_connected(&self, connected: &BTreeSet<PeerIndex>) {
         self.connected.lock().clone_from(connected);
     }

@@ -15,12 +15,13 @@ const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offli
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
 
-/// A summary of the rewards lost by a group of duties that failed for the same reason, with the same operators missing.
+/// A summary of the rewards lost by a group of duties. They failed for the same reason, and the same operators did not take part in them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause {
     /// A description of the affected duties, such as `1 block, 2 attestations`.
     pub what: String,
-    /// The code for why these duties lost rewards, or `too_few_nodes` for a cluster outage.
+    /// The machine-readable reason code shared by the `Loss` records in this group, or `too_few_nodes` for a cluster outage. The `why`
+    /// field explains it in words.
     pub reason: String,
     /// The operator-facing explanation of the reason.
     pub why: &'static str,
@@ -30,13 +31,13 @@ pub struct Cause {
     pub since: u64,
     /// The Unix time, in seconds, of the latest duty that lost rewards for this reason.
     pub time: u64,
-    /// The validator's index, if all the losses belong to one validator.
+    /// The index of the validator that lost the rewards. `None` unless all duties in this group belong to one validator.
     pub validator: Option<u64>,
     /// The maximum possible rewards minus the earned rewards, summed over the duties in this group.
     pub lost_gwei: i64,
 }
 
-/// Groups the losses by cause. The cause with the most recent loss comes first.
+/// Groups the records of lost rewards by cause. The cause with the most recent loss comes first.
 pub fn by_cause(losses: &[Loss], operators: &[Participation]) -> Vec<Cause> {
     let nodes = operators.iter().filter(|operator| operator.position.is_some()).count().max(1);
     let is_of_standstill = |loss: &Loss| {

@@ -252,8 +252,9 @@ impl Reader {
         Ok(all)
     }
 
-    /// Reads the block proposal timelines that match an SQL clause. Unreadable rows are skipped, so that one bad row does not make the
-    /// whole history unusable.
+    /// Reads block proposal timelines, which record when each step of a proposal happened. `selection` is an SQL clause that picks the
+    /// rows, and `value` is bound to its `?` parameter. Unreadable rows are skipped, so that one bad row does not make the whole history
+    /// unusable.
     fn steps(&self, selection: &str, value: i64) -> Rows<BlockSteps> {
         if !self.file.table_exists(None, "block_steps")? {
             return Ok(Vec::new());
@@ -469,7 +470,8 @@ fn name(row: &Row<'_>) -> rusqlite::Result<String> {
     Ok(format!("{previous}{}", text(row, 1)?))
 }
 
-/// Reads the totals from a row, starting at its third column.
+/// Reads reward amounts and duty counts from a query result. The row must hold the fields of `Totals` in order, starting at its third
+/// column.
 fn totals(row: &Row<'_>) -> rusqlite::Result<Totals> {
     let mut totals = Totals::default();
     for (field, column) in totals.fields().into_iter().zip(2..) {

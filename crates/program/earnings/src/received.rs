@@ -12,7 +12,7 @@ use crate::transaction::Transaction;
 
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
-/// The kind of evidence for the amount that a block paid the fee recipient.
+/// How this node determined the amount that a block paid the fee recipient, such as from a receipt or a balance change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeEvidence {
@@ -21,14 +21,16 @@ pub enum FeeEvidence {
     /// The evidence is the receipt of the block's last transaction, in which a builder pays the fee recipient. The receipt shows whether
     /// that transaction succeeded.
     Receipt,
-    /// The amount paid was derived from the block's transfers to the fee recipient. They may have failed, so their sum is only an upper
-    /// bound. Releases up to 0.4.0 counted such a transfer as a payment.
+    /// The amount paid is the sum of the block's transfers to the fee recipient. A transfer may have failed, so this is only an upper
+    /// bound, and is counted as an estimate.
+    ///
+    /// Records from Phalanx 0.4.0 or earlier may have the outcome `Paid` on this evidence alone.
     Transfer,
     /// The amount paid was derived from the builder's bid. The beacon chain itself pays the bid's value out of the builder's stake.
     Bid,
     /// The amount paid is known to be zero, because the block has no transactions.
     EmptyPayload,
-    /// No amount is known.
+    /// There is no evidence of how much the fee recipient was paid.
     #[default]
     #[serde(other)]
     None,
@@ -40,10 +42,11 @@ pub enum FeeEvidence {
 pub enum UnknownReason {
     /// The check needs both the cluster's block and the block after it, and no beacon node returned one of the two.
     BlockNotShown,
-    /// The next block builds on the execution payload, but no beacon node returned that payload.
+    /// The execution payload of the cluster's Gloas block is on the chain, because the following block builds on it. But no beacon node
+    /// returned that payload.
     PayloadNotShown,
-    /// The next block does not build on the execution payload. It is then unknown whether the protocol still pays the bid from the
-    /// builder's stake.
+    /// The execution payload of the cluster's Gloas block is not on the chain, because the following block does not build on it. The bid is
+    /// then paid from the builder's stake only if enough validators attested to the block in time, which this node does not check.
     PayloadNotAdopted,
     /// No execution client is configured.
     NoExecutionNode,
@@ -51,15 +54,15 @@ pub enum UnknownReason {
     ExecutionNodeFailed,
     /// The fee recipient has other income or spending in the block, so its balance change does not show how much the payload paid it.
     OtherPayments,
-    /// The builder's payload has no transactions, so it paid nothing. That is a fault only if there were fees to earn in the slot. This
-    /// node cannot tell, because it fetched no block of its own to compare with.
+    /// The builder's payload is empty, and this node fetched no block of its own for that slot to compare it with. So it cannot tell
+    /// whether the builder withheld fees, or whether there were none to earn.
     NoOwnBlock,
     /// A reason stored by a newer release, which this one does not recognise.
     #[serde(other)]
     Other,
 }
 
-/// The execution client's data about a payload's effects, used to verify its payment.
+/// Receipt and balance data from the execution client, used to verify what a payload paid the fee recipient.
 #[derive(Clone, Debug, Default)]
 pub struct Execution {
     /// Whether the payload's last transaction succeeded, or `None` without its receipt. A builder usually pays the fee recipient in that
@@ -90,26 +93,27 @@ pub(crate) struct Bound {
 /// Lower and upper bounds on what a payload paid the fee recipient.
 #[derive(Debug)]
 pub(crate) struct Received {
-    /// The amount that the payload's last transaction provably paid. Builders pay in the last transaction.
+    /// A lower bound on what the payload paid the fee recipient, in Wei. It is the amount that the last transaction provably paid, because
+    /// that is where builders put their payment.
     pub(crate) payment: Bound,
     /// The priority fees that the validator's fee recipient received, as shown by its balance increase. `None` if the payload's
     /// `fee_recipient` field names another address, or if the balance does not show the amount.
     pub(crate) priority_fees: Option<Bound>,
-    /// The part of the fee recipient's balance increase that may be the builder's payment. Builders pay in the block's last transaction, so
-    /// withdrawals and earlier transfers are subtracted.
+    /// The fee recipient's balance increase in this block, in Wei, minus withdrawals and transfers before the last transaction. The
+    /// remainder may be the builder's payment, because builders pay in the last transaction.
     ///
-    /// `None` if the amount cannot be determined. Also `None` if that transaction failed and the payload's `fee_recipient` is another
+    /// `None` if the amount cannot be determined. Also `None` if the last transaction failed and the payload's `fee_recipient` is another
     /// address, because any increase could then be unrelated income.
     unexplained: Option<Bound>,
     /// An upper bound on what the fee recipient received from this payload, as transfers or priority fees. `None` if the available data
     /// gives no bound.
     pub(crate) most: Option<Bound>,
-    /// The reason to report if the amounts in this struct prove neither that the fee recipient was paid enough nor that it was paid too
-    /// little.
+    /// Why the exact amount that the payload paid the fee recipient is unknown. It is reported only if the check is inconclusive, because
+    /// this struct's bounds prove neither that the fee recipient was paid enough nor that it was paid too little.
     pub(crate) reason: UnknownReason,
 }
 
-/// The increase in the fee recipients' balances, excluding withdrawals.
+/// The increase in the fee recipients' balances in one block, in Wei, excluding withdrawals.
 #[derive(Clone, Copy)]
 struct Gain {
     wei: u128,
@@ -179,7 +183,7 @@ impl Gain {
 /// The last transaction of a payload, with its receipt.
 struct LastTransaction {
     value: u128,
-    /// The Wei that the transaction pays the fee recipient if it succeeds. `None` if that depends on a contract's code.
+    /// The Wei that the payload's last transaction pays the fee recipient if it succeeds. `None` if that depends on a contract's code.
     offer: Option<u128>,
     is_forwarded: bool,
     has_succeeded: Option<bool>,
@@ -222,8 +226,8 @@ impl LastTransaction {
         Bound::default()
     }
 
-    /// Returns how much Wei this transaction may have paid the fee recipient without raising its balance. That happens if the recipient is
-    /// a contract that forwards payments immediately.
+    /// Returns how much Wei this transaction may have paid the fee recipient that would not show in the recipient's balance. The recipient
+    /// may be a contract that immediately forwards what it receives.
     fn may_be_passed_on(&self) -> u128 {
         match self.has_succeeded {
             Some(false) => 0,
@@ -235,8 +239,8 @@ impl LastTransaction {
 }
 
 impl Received {
-    /// Computes lower and upper bounds on what `payload` paid to `recipients`. `timestamp` is the block's timestamp. `execution` is `None`
-    /// if no execution client is configured.
+    /// Computes lower and upper bounds on what `payload` paid to `recipients`, since the chain does not always show the exact amount.
+    /// `timestamp` is the block's timestamp. `execution` is `None` if no execution client is configured.
     pub(crate) fn of(
         payload: &Payload,
         recipients: &[Address],
@@ -325,7 +329,8 @@ impl Received {
 /// recipient also spent funds in the block, because the amount spent is unknown.
 ///
 /// `transferred` is the sum of the block's transfers to the recipient, in Wei. If `gain` is at least that much, the bound is `gain`.
-/// Otherwise the recipient may be a contract that forwarded the transfers, so the bound is `gain` plus `transferred`.
+/// Otherwise the recipient may be a contract that forwarded the transfers. They would then be missing from `gain`, so the bound is `gain`
+/// plus `transferred`.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -336,14 +341,13 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     Some(Bound::by_balance(gain.wei))
 }
 
-/// Returns an upper bound on what the fee recipient received, by adding up the block's transfers to it. The sum is only a bound because a
-/// transfer may have failed.
+/// Returns an upper bound on what the fee recipient received: the sum of the block's transfers to it, as if they had succeeded. The bound
+/// holds only if no transaction before the last calls an unknown contract, which could pay more.
 ///
-/// `last` is the block's last transaction, in which builders pay. It counts as zero if its receipt shows that it failed. Otherwise, the
-/// result is `None` if its amount is unknown.
+/// - `offered_earlier` is the sum, in Wei, of the transfers before the last transaction.
+/// - `last` is the last transaction, in which builders pay. It is left out if its receipt shows that it failed.
 ///
-/// `offered_earlier` is the sum of all earlier transfers, in Wei. The result is valid only if no earlier transaction calls an unknown
-/// contract, which could pay more.
+/// Returns `None` if `last` has to be included, but its amount is unknown.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

@@ -28,7 +28,8 @@ const TABLES: [&str; 13] = [
     "attestations",
 ];
 
-/// The maximum line length. The row for a non-final epoch with 100,000 validators takes a few megabytes.
+/// The maximum length of one exported database row, in bytes. The row for an epoch that is not finalized yet lists each validator's
+/// earnings, and takes a few megabytes for 100,000 validators.
 const LINE_BYTES: u64 = 256 << 20;
 
 /// The maximum total size of an exported earnings history. A year of history for 100,000 validators is smaller.

@@ -3,7 +3,8 @@
 
 use beacon::client::AttestationReward;
 
-/// If less than this percentage of the network's validators earned a reward component, losing it counts as a network-wide loss.
+/// If less than this percentage of the network's validators earned an attestation's source, target or head reward, losing that reward is
+/// put down to the network and not to the cluster.
 const USUAL_PERCENT: i64 = 80;
 
 /// An attestation earns the source reward only if it is included within this many slots.
@@ -15,9 +16,9 @@ pub(crate) const SOURCE_SLOTS: u64 = 5;
 /// - Less than `USUAL_PERCENT` percent of the network earned that reward.
 /// - Timely inclusion was impossible, because the `empty_slots` slots directly after the attestation's slot had no block.
 ///
-/// The ideal reward is the full reward scaled by the share of the network that earned it. The penalty for a miss equals the full reward, so
-/// dividing one by the other gives that share. A missed head vote has no penalty, so the source vote's amount stands in for it. Both votes
-/// have the same weight.
+/// The fraction of the network that earned a reward is computed as `ideal reward / penalty`. This works because the protocol scales the
+/// reward by that fraction, but not the penalty. A missed head vote has no penalty, so the equally weighted source vote supplies the
+/// divisor.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

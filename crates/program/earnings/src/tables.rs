@@ -145,7 +145,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// Writes the table of losses, with one row per loss.
+    /// Writes the table of lost rewards, with one row per entry in `report.losses`.
     pub fn losses(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(&["time", "slot", "duty", "count", "validator"], &["lost_gwei", "reason", "missing"])?;
         for it in &report.losses {

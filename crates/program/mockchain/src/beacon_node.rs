@@ -16,8 +16,8 @@ pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
 /// delay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNode {
-    /// Identifies the beacon node. Nodes with different numbers build different payloads, and a payload is available only from the node
-    /// that built it.
+    /// Identifies the mock beacon node. Each one builds its own distinct local payloads, derived from this number. A payload is available
+    /// only from the beacon node that built it.
     pub number: u8,
     /// The earliest time at which the beacon node sees a block, in milliseconds into the block's slot. This simulates a distant proposer.
     pub block_at_ms: u32,

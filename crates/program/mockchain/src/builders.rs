@@ -10,10 +10,10 @@ use eth::{BuilderConfig, BuilderEntry, PublicKeyBytes, Slot};
 use crate::constants::BID_GWEI;
 use crate::interop_key;
 
-/// A hundredth of an ETH.
+/// 0.01 ETH in Gwei. The mock builders' bid amounts are written as multiples of this.
 const CENT_GWEI: u64 = 10_000_000;
 
-/// A mock builder of the embedded chain. The discriminant is its builder index on the chain.
+/// A simulated block builder on the mock chain. The discriminant is its builder index on the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Builder {
     /// A builder that bids 1 Gwei on the chain's p2p network.
@@ -21,8 +21,8 @@ pub enum Builder {
     Public = 0,
     /// A builder that pays the proposer from its stake. Its bid cycles through 0.02, 0.05 and 0.08 ETH from slot to slot.
     Staked = 1,
-    /// A builder whose bid has no payment that the protocol enforces. The bid only promises a transfer inside the payload, which cycles
-    /// through 0.01, 0.04, 0.06 and 0.12 ETH from slot to slot.
+    /// A mock builder whose bid has no payment that the protocol enforces. The bid only promises the proposer a transfer inside the
+    /// payload. The promised amount is 0.01, 0.04, 0.06 or 0.12 ETH, depending on the slot number modulo 4.
     Promising = 2,
     /// A builder whose bid promises an implausible 1,000 ETH as a transfer inside the payload. The bid has no payment that the protocol
     /// enforces.
@@ -86,7 +86,7 @@ impl Builder {
         }
     }
 
-    /// Returns the amount that this builder promises to pay inside its payload for `slot`, in Gwei.
+    /// Returns the amount that this builder promises to pay the proposer by a transaction in its execution payload for `slot`, in Gwei.
     pub fn promised_gwei(self, slot: Slot) -> u64 {
         match self {
             Builder::Public | Builder::Staked | Builder::StakedRelay => 0,
@@ -120,7 +120,8 @@ impl Builder {
         interop_key(u64::from(u32::MAX) - self.index())
     }
 
-    /// The builder whose bid is worth most to a proposer with this configuration.
+    /// Returns the builder with the highest bid, among the p2p builder and those in the proposer's `config`. A bid's value is its payment
+    /// from the builder's stake, plus its promised payment up to the proposer's `max_execution_payment`.
     pub(crate) fn winner(config: &BuilderConfig, slot: Slot) -> Builder {
         let public = (Builder::Public, Builder::Public.value_gwei(slot));
         let direct = config.builders.iter().filter_map(|entry| counted_bid(entry, slot));
@@ -129,8 +130,10 @@ impl Builder {
     }
 }
 
-/// Returns the builder that responds to this bid request, and the bid's value to the proposer in Gwei. If the request lists builder keys, a
-/// bid from any other key is dropped.
+/// Looks up the mock builder that `entry` names, and returns it with the value of its bid for `slot`, in Gwei. The value includes the
+/// payment that the builder promises to make inside the payload, capped at `entry.max_execution_payment`.
+///
+/// Returns `None` if the builder is unknown, or if `entry.builder_pubkeys` is not empty and lacks its key.
 fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
     let builder =
         Builder::ALL.into_iter().find(|builder| *entry.auth.message.data == *builder.name().as_bytes())?;
@@ -141,7 +144,7 @@ fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
     Some((builder, builder.value_gwei(slot) + trusted_gwei))
 }
 
-/// Whether the configuration lists the builder that never responds.
+/// Whether the proposer's configuration lists `HANGING`, the host name that simulates an unresponsive builder.
 pub(crate) fn names_hanging_builder(config: &BuilderConfig) -> bool {
     config.builders.iter().any(|entry| *entry.auth.message.data == *HANGING.as_bytes())
 }

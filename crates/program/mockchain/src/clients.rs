@@ -35,9 +35,9 @@ const EXECUTION: [Client; 5] = [
 /// A quirk in which a real consensus client deviates from a plain reading of the Beacon API, according to its source code or issue tracker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Habit {
-    /// The client rejects an attestation data request without `committee_index`, even from Gloas on.
+    /// The imitated consensus client rejects an attestation data request without `committee_index`, even from Gloas on.
     DemandsCommittee,
-    /// The client responds to no other request while it computes rewards.
+    /// The imitated consensus client responds to no other request while it computes rewards.
     ComputesRewardsAlone,
     /// If a reward request needs a finalized state, the client rebuilds that state by replaying blocks. Its other work stalls in the
     /// meantime.
@@ -46,16 +46,16 @@ pub(crate) enum Habit {
     ForgetsOldStates,
     /// The client does not implement the attestation rewards route.
     LacksAttestationRewards,
-    /// The client forwards an exited validator's registration, so the relay rejects the whole list.
+    /// The imitated consensus client forwards an exited validator's builder registration, so the MEV relay rejects the whole list.
     RegistersExited,
     /// The client reports that it is syncing, with a sync distance of 0, because it is backfilling old blocks.
     LoadsOldBlocks,
     /// The client does not report validator liveness, because it was started without the flag that enables liveness tracking.
     TracksNoLiveness,
-    /// The client responds to a blinded block with an empty 202, as if it left publishing to the relay. The mock still processes the block
-    /// as usual.
+    /// The imitated consensus client leaves publishing a blinded block to the MEV relay, and responds with an empty 202. The mock copies
+    /// only that response, and still processes the block as usual.
     LeavesBlocksToRelays,
-    /// If a block is requested before its slot begins, the client builds no block for that slot, even when asked again.
+    /// If a block is requested before its slot begins, the imitated consensus client builds no block for that slot, even when asked again.
     SpoilsEarlySlots,
 }
 

@@ -23,7 +23,7 @@ impl Clock {
         Clock::Manual(Arc::new(watch::Sender::new(now_ns)))
     }
 
-    /// Sets a manual clock. Has no effect on the system clock.
+    /// Sets a `Manual` clock to `now_ns` nanoseconds since genesis. Does nothing for a `Wall` clock.
     pub fn set(&self, now_ns: i64) {
         if let Clock::Manual(time) = self {
             time.send_replace(now_ns);

@@ -1,4 +1,4 @@
-//! The configuration of an embedded chain.
+//! The configuration of the mock beacon chain.
 
 use std::net::SocketAddr;
 

@@ -11,8 +11,8 @@ pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 /// The number of genesis validators that the mock chain runs itself in `phalanx rehearsal`, beside those of the user's test cluster. It is
 /// small, so that even a cluster with one validator gets to propose blocks.
 pub(crate) const OTHERS: u64 = 8;
-/// The length of a rehearsal's waiting periods, in epochs: until an activation or exit takes effect, until a validator may exit, and until
-/// its stake is paid out.
+/// The waiting periods on the local test chain of `phalanx rehearsal`, in epochs: until an activation or exit takes effect, until a
+/// validator may exit, and until its stake is paid out.
 pub(crate) const REHEARSAL_WAIT_EPOCHS: u64 = 2;
 /// The fee recipient of a proposer whose client sent none.
 pub(crate) const UNPREPARED_FEE_RECIPIENT: Address = Address([0; 20]);

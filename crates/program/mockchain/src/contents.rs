@@ -1,4 +1,4 @@
-//! Builds and reads the contents of blocks, for the chain's forks and both presets.
+//! Builds and decodes beacon blocks, for each fork that the mock chain supports and for both the mainnet and minimal presets.
 
 mod blobs;
 mod mainnet;
@@ -18,7 +18,7 @@ pub(crate) use blobs::belong_together;
 pub(crate) use payload::{Filling, PayloadPlan};
 pub(crate) use transfer::Transfer;
 
-/// The contents of a new block.
+/// The inputs from which the mock chain builds a new block, independent of the SSZ types of any fork or preset.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) fork: Fork,
@@ -37,12 +37,13 @@ pub(crate) struct Plan {
     pub(crate) payload_votes: Vec<PayloadVotes>,
     pub(crate) payload: Payload,
     pub(crate) filling: Filling,
-    /// Whether the payload comes from an external builder instead of being built locally. A builder's payload has an extra transaction that
-    /// stands in for private order flow.
+    /// Whether the payload comes from a mock builder instead of being built locally. A builder's payload has one extra dummy transaction,
+    /// which simulates a transaction that was sent privately to the builder.
     pub(crate) by_builder: bool,
-    /// The builder that supplies the payload of a Gloas block. Ignored before Gloas, and if `by_builder` is false.
+    /// The builder that supplies the payload of a Gloas block. Ignored before Gloas, and if the payload is built locally (the `by_builder`
+    /// field is false).
     pub(crate) winner: crate::builders::Builder,
-    /// The domain of a builder's signature in the slot, since Gloas.
+    /// The signing domain for the builder's bid, computed for the block's epoch. Used from Gloas on.
     pub(crate) builder_domain: Domain,
     pub(crate) blobs: usize,
 }
@@ -105,7 +106,7 @@ pub(crate) enum PayloadContent {
     Promised {
         /// The signed bid that commits to the payload.
         bid: Box<SignedExecutionPayloadBid>,
-        /// The payload attestations for the previous slot.
+        /// The payload timeliness committee's attestations in this block. They say whether the previous slot's payload arrived in time.
         votes: Vec<PayloadVotes>,
     },
 }
@@ -186,7 +187,7 @@ pub(crate) fn without_blobs(signed: &SignedProposal) -> Result<SignedProposal, D
     Ok(bare?.sign(signed.signature()))
 }
 
-/// Decodes the parts of a block that validation needs. A pre-Gloas block must not be blinded.
+/// Decodes the block body fields that the mock chain needs to validate a published block. A pre-Gloas block must not be blinded.
 pub(crate) fn content(proposal: &Proposal) -> Result<Content, DecodeError> {
     match (proposal.preset(), proposal.fork() >= Fork::Gloas) {
         (Preset::Mainnet, false) => mainnet::fulu::content(proposal.to_ssz()),

@@ -14,7 +14,8 @@ use crate::clock::Clock;
 use crate::constants::CLOCK_DISPARITY_NS;
 use crate::fault::Fault;
 
-/// The number of time steps per slot. Faults start and end at slot boundaries, but flapping is timed in eighths of a slot.
+/// The number of steps into which a slot is divided to time simulated faults. Faults start and end at slot boundaries, but a flapping
+/// beacon node goes up and down within a slot.
 const STEPS_IN_SLOT: i64 = 8;
 /// How many eighths of a slot a flapping beacon node stays up, and then down. The cycle does not divide a slot evenly, so each kind of duty
 /// encounters both states.
@@ -72,7 +73,7 @@ impl Endpoint {
         self.add_during(fault, self.slot()..Slot(u64::MAX));
     }
 
-    /// Injects a fault for a range of slots. Slot 0 includes the time before genesis.
+    /// Injects a fault for a range of slots. If the range includes slot 0, the fault is also active before genesis.
     pub fn add_during(&self, fault: Fault, slots: Range<Slot>) {
         self.0.faults.send_modify(|faults| faults.push((fault, slots)));
     }
@@ -135,12 +136,12 @@ impl Endpoint {
         *self.requests().entry(route).or_default() += 1;
     }
 
-    /// Keeps the beacon node from responding for `steps` eighths of a slot.
+    /// Simulates a busy beacon node, which does not respond for the next `steps` time steps. A step is an eighth of a slot.
     pub(crate) fn occupy(&self, steps: i64) {
         self.0.busy_until_ns.fetch_max(self.0.clock.now_ns() + steps * self.step_ns(), Ordering::Relaxed);
     }
 
-    /// Waits until the busy period set by `occupy` is over.
+    /// Waits until the mock beacon node can respond again, if a call to `occupy` has made it busy. Otherwise returns at once.
     pub(crate) async fn until_free(&self) {
         let until_ns = self.0.busy_until_ns.load(Ordering::Relaxed);
         if until_ns > self.0.clock.now_ns() {
@@ -158,7 +159,7 @@ impl Endpoint {
         self.node_in(self.slot())
     }
 
-    /// Whether the beacon node is flapping and currently down.
+    /// Whether the beacon node has the `Flapping` fault, which makes it alternate between up and down, and is currently down.
     pub(crate) fn is_down(&self) -> bool {
         let turn = self.0.clock.now_ns().div_euclid(FLAPPING_STEPS * self.step_ns());
         self.node().behaviour.is_flapping && turn % 2 != 0

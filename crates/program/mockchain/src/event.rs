@@ -22,8 +22,8 @@ pub enum Event {
         epoch_transition: bool,
         /// The dependent root of this epoch's attester duties.
         previous_duty_dependent_root: Root,
-        /// The dependent root of the next epoch's attester duties. The field's name comes from the Beacon API's `head` event; `head_v2`
-        /// calls it `next_epoch_dependent_root`.
+        /// The dependent root of the next epoch's attester duties, despite the `current` in its name. The name comes from the Beacon API's
+        /// `head` event; `head_v2` calls it `next_epoch_dependent_root`.
         current_duty_dependent_root: Root,
         /// The fork that is active in the head's slot.
         fork: Fork,
@@ -41,7 +41,7 @@ pub enum Event {
     Finalized {
         /// The epoch and block root that were finalized.
         checkpoint: Checkpoint,
-        /// The state root of the block that finalized the checkpoint.
+        /// The state root of the head block whose import caused the finalization, not that of the finalized block.
         state: Root,
     },
     /// The new head is on another branch than the old one. A `Head` event follows.
@@ -175,8 +175,9 @@ impl Event {
         sse_events
     }
 
-    /// Returns the topic and JSON data of the Beacon API's `head_v2` event, or `None` unless `self` is a `Head` event. `head_v2` includes
-    /// the payload status, so the chain sends it both for a new head and when that head's payload arrives.
+    /// Converts a `Head` event into the topic and JSON data of the Beacon API's `head_v2` event. Returns `None` for any other event.
+    /// `head_v2` also says whether the head's execution payload has arrived, so the chain sends it both for a new head and when that
+    /// payload arrives.
     fn head_v2(&self) -> Option<(&'static str, Value)> {
         let Event::Head { fork, has_payload, .. } = self else { return None };
         let mut head = self.to_json();

@@ -63,7 +63,7 @@ pub enum Fault {
 pub enum TransientFault {
     /// The request has no effect, and never gets a response.
     Lost,
-    /// The response takes a quarter of a slot.
+    /// The mock beacon node delays its response to this one request by a quarter of a slot.
     Late,
     /// The request fails with status 500.
     Refused,
@@ -112,7 +112,7 @@ const WITHOUT_NUMBER: [(&str, Fault); 22] = [
 /// A mock beacon node's view of the chain: up to date, stuck at a slot, or on a separate fork.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum View {
-    /// The beacon node follows all of the chain's blocks.
+    /// The beacon node is up to date: it is neither stuck at a slot nor on a separate fork.
     #[default]
     Current,
     /// The beacon node sees only the chain's blocks before this slot.
@@ -146,8 +146,8 @@ pub struct Behaviour {
 }
 
 impl Behaviour {
-    /// Adds a fault that started in slot `from`. It overrides an earlier fault that sets the same property, such as an earlier
-    /// `Fault::Slow` with another delay.
+    /// Returns this mock beacon node behaviour with `fault` added, which started in slot `from`. If two faults conflict, such as two
+    /// `Fault::Slow` with different delays, the one added last wins.
     pub(crate) fn with(mut self, fault: Fault, from: Slot) -> Behaviour {
         match fault {
             Fault::Later(ms) => self.later_ms = ms,

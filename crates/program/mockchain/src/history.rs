@@ -34,7 +34,7 @@ pub(crate) enum Seen {
 }
 
 impl History {
-    /// Whether the history has this attestation with this signature.
+    /// Whether an attestation by `validator` with exactly this data and signature has already been recorded for slashing detection.
     pub(crate) fn knows_vote(
         &self,
         validator: ValidatorIndex,

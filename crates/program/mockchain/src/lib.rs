@@ -219,8 +219,8 @@ impl Chain {
     /// Brings the Gloas fork forward as far as possible, and returns its epoch. Running nodes still get time to detect the new schedule,
     /// and then a whole epoch to publish proposer preferences. Never postpones the fork.
     ///
-    /// From the new fork epoch on, the validators deposited after genesis propose every second block. In the local test cluster of `phalanx
-    /// rehearsal`, the user's validators thus soon get a block from each mock MEV relay.
+    /// From the new fork epoch on, every second slot is assigned to a validator deposited after genesis. In `phalanx rehearsal`, those are
+    /// the user's validators, so they soon get to propose a block from each of the mock MEV relays.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }

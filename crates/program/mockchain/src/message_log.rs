@@ -55,8 +55,8 @@ pub struct Counts {
     pub duplicates: u64,
     /// The number of slashable messages with valid signatures.
     pub slashable: u64,
-    /// The number of validly signed attestations whose source or target is on a fork that the chain considers invalid. All of them are
-    /// rejected.
+    /// The number of validly signed attestations whose source or target is on a simulated non-canonical branch, which only faulty mock
+    /// beacon nodes follow. All of them are rejected.
     pub other_fork: u64,
     /// The number of messages rejected for any reason, including slashable ones.
     pub rejected: u64,
@@ -134,8 +134,8 @@ impl MessageLog {
         self.preferences.get(&slot)
     }
 
-    /// Returns the `data` of each `BuilderRequestAuth` that the slot's proposer sent. Such a message authenticates the proposer's requests
-    /// to a builder.
+    /// Returns the `data` field of each `BuilderRequestAuth` that the slot's proposer signed to authenticate itself to a builder. The field
+    /// holds a value agreed with that builder, or else the builder's host name.
     pub fn builder_requests(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
         self.builder_requests.iter().filter(move |(of, _)| *of == slot).map(|(_, data)| data.as_slice())
     }

@@ -1,5 +1,5 @@
-//! The built-in validators that stand in for the rest of the network in a rehearsal, so that the chain grows and finalizes without a
-//! cluster.
+//! The built-in validators that stand in for the rest of the network on the local test chain of `phalanx rehearsal`. They keep the chain
+//! growing and finalizing even without a cluster.
 //!
 //! They propose, attest and sign sync committee messages, but do not aggregate or attest to payloads. Their messages are validated like any
 //! others.

@@ -53,7 +53,7 @@ impl Pool {
             .collect()
     }
 
-    /// The attestation data with that root, if a validator signed it.
+    /// Returns the attestation data for `slot` whose hash tree root is `data_root`, if the pool has an attestation with that data.
     pub(crate) fn vote(&self, slot: Slot, data_root: Root) -> Option<AttestationData> {
         self.votes.get(&slot)?.keys().find(|data| data.root() == data_root).copied()
     }

@@ -159,7 +159,7 @@ pub enum Rejection {
     WrongSource {
         /// The justified epoch.
         expected_epoch: Epoch,
-        /// The justified root.
+        /// The root of the justified checkpoint, which the attestation should have had as its source.
         expected_root: Root,
     },
     /// The block has the wrong proposer.

@@ -9,13 +9,14 @@ use super::constants::{
 };
 use crate::Error;
 
-/// Optional conditions for an embedded chain, such as builders, blobs or a reorg. The default enables none.
+/// Optional conditions for the mock chain to simulate, such as builders, blobs or a reorg. The default enables none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// If true, blocks include only the aggregates and sync contributions that aggregators submitted to the mock chain, as on a large
     /// network. If false, blocks also include unaggregated attestations and sync committee messages.
     pub only_aggregates: bool,
-    /// Enables a builder, which builds the blocks of registered validators unless they request a boost factor of 0.
+    /// Enables a mock builder, which builds the blocks of validators that have registered with it. A block request with
+    /// `builder_boost_factor=0` still gets a locally built block.
     pub builder: bool,
     /// Blobs in each block, at most 32. Commitments and proofs are made up but have the right size.
     pub blobs: usize,
@@ -37,7 +38,7 @@ pub struct Scenario {
     pub slots_per_epoch: Option<u64>,
     /// A network upgrade that is scheduled for an epoch after genesis, if any.
     pub fork: Option<LaterFork>,
-    /// Whether this is the practice chain of `phalanx rehearsal`, as configured by
+    /// Whether this is the local test chain on which operators practise with the `phalanx rehearsal` command, as configured by
     /// [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,
     /// Treats the deposited validators as a tiny part of the network. They attest once per epoch, are never in a sync committee, and

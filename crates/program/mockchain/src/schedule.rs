@@ -99,7 +99,8 @@ impl Schedule {
         self.active(epoch).at(word)
     }
 
-    /// Restricts the selection of proposers and sync committee members to the validators that exist at the time of this call.
+    /// Excludes validators that are added after this call from the random selection of proposers and sync committee members. This simulates
+    /// a cluster that is a tiny part of the network.
     pub(crate) fn draw_only_present_validators(&mut self) {
         self.drawn = Some(self.validators);
     }
@@ -108,8 +109,8 @@ impl Schedule {
         self.given_blocks.insert(slot, validator);
     }
 
-    /// Starting at `epoch`, assigns every second block proposal to the validators that were deposited after genesis. The duties of `epoch`
-    /// must not be known yet.
+    /// Starting at `epoch`, assigns every second block proposal to the validators that were deposited after genesis. Call this before any
+    /// client has fetched the duties of `epoch`, because it changes the proposers.
     pub(crate) fn favour_deposited_from(&mut self, epoch: Epoch) {
         self.deposited_favoured_from = Some(epoch);
     }
@@ -131,7 +132,8 @@ impl Schedule {
         words.take(positions).map(|word| attesters[(word % attesters.len() as u64) as usize]).collect()
     }
 
-    /// The sync committee of an epoch, drawn from the validators that were active a period before.
+    /// Returns the sync committee that serves in `epoch`. It is drawn from the validators that were active at the start of the previous
+    /// sync committee period.
     pub(crate) fn sync_committee(&self, epoch: Epoch) -> Arc<SyncCommittee> {
         let period = epoch.0 / self.spec.epochs_per_sync_committee_period;
         let mut cache = self.cache.lock().expect("nothing panics while holding the cache");
@@ -244,8 +246,8 @@ impl Schedule {
         SyncCommittee::new(positions)
     }
 
-    /// Returns the validators that are eligible for a sync subcommittee. If too few are active to keep the subcommittees disjoint, all
-    /// active validators are eligible.
+    /// Returns the validators that are eligible for a sync subcommittee. A test may restrict validators to one subcommittee each. If that
+    /// leaves no candidate for this subcommittee, all active validators are eligible.
     fn candidates(&self, epoch: Epoch, subcommittee: SubcommitteeIndex) -> Active {
         if let Some(count) = self.drawn {
             return Active::All(count);

@@ -35,7 +35,8 @@ use self::reply::ErrorReply;
 use super::constants::BODY_BYTES;
 use super::{BeaconNode, Endpoint, Shared};
 
-/// The state behind one beacon node's request handlers: the shared chain, and that node's endpoint.
+/// The state behind one mock beacon node's request handlers: the chain that all nodes share, and the `Endpoint` that holds this node's
+/// settings and injected faults.
 #[derive(Clone)]
 pub(super) struct Served {
     shared: Arc<Shared>,

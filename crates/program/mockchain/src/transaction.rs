@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::constants::GWEI_PER_ETH;
 use crate::rejection::Rejection;
 
-/// The address of the minimal preset's deposit contract. The next two constants are the addresses of the withdrawal and consolidation
-/// request contracts.
+/// The addresses of the minimal preset's deposit contract (`DEPOSITS`), the withdrawal request contract (`WITHDRAWALS`) and the
+/// consolidation request contract (`CONSOLIDATIONS`).
 const DEPOSITS: &str = "0x1234567890123456789012345678901234567890";
 const WITHDRAWALS: &str = "0x00000961ef480eb55e80d19ad83579a64c007002";
 const CONSOLIDATIONS: &str = "0x0000bbddc7ce488642fb579f8b00f3a590007251";

@@ -33,7 +33,8 @@ pub(crate) struct Block {
     pub(crate) head_votes: Vec<ValidatorIndex>,
     /// The sync committee positions whose signatures this block included.
     pub(crate) sync_positions: Vec<usize>,
-    /// The payload committee positions whose attestations are included in this block. They attest to the parent block's payload.
+    /// The positions in the payload timeliness committee of the members whose attestations this block includes. They attest to the parent
+    /// block's payload.
     pub(crate) payload_positions: Vec<usize>,
     /// The justified and finalized checkpoints as of this block's epoch.
     pub(crate) finality: Finality,
@@ -70,7 +71,7 @@ impl Block {
 pub(crate) struct Tree {
     slots_per_epoch: u64,
     validators: u64,
-    /// The net change in the number of active validators, by epoch.
+    /// The net change in the number of active validators at the start of each epoch: activations minus exits.
     changes: BTreeMap<Epoch, i64>,
     /// If set, no epoch after this one is justified.
     last_justified: Option<Epoch>,

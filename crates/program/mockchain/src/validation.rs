@@ -14,7 +14,8 @@ use super::history::Seen;
 use super::rejection::Rejection;
 use super::state::{Arrival, BlockRequest, ChainState, ValidatorMessage};
 
-/// Validates the messages of a request. Returns a result for each.
+/// Validates the signed messages that one request has submitted, such as attestations, and adds the valid ones to the chain state. Returns
+/// for each message whether it was new or a duplicate, or why it was rejected.
 pub(crate) async fn messages<S: ValidatorMessage>(
     shared: &Arc<Shared>,
     messages: Vec<S>,

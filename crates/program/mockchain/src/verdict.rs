@@ -18,7 +18,7 @@ pub struct Verdict {
     pub epoch: u64,
     /// The finalized epoch.
     pub finalized_epoch: u64,
-    /// The first slot whose duties have not been counted yet.
+    /// This report's counts of performed and missed duties cover the slots before this one.
     pub counted_until_slot: u64,
     /// The number of validators with each Beacon API status. The extra status `deposited` means that the first deposit is still queued.
     pub validators: BTreeMap<String, u64>,
@@ -34,11 +34,11 @@ pub struct Verdict {
     pub misses: VecDeque<Miss>,
     /// The number of slashable messages received.
     pub slashable: u64,
-    /// The latest refused messages with the reason, slashable ones included.
+    /// The last 64 messages that the mock chain rejected, each with the reason. Includes slashable ones.
     pub refused: Vec<String>,
     /// The fee recipients of the validators' blocks, in order of first appearance.
     pub fee_recipients: Vec<FeeRecipient>,
-    /// The validators that have an exit epoch, by index.
+    /// The validators that have an exit epoch, sorted by validator index.
     pub exits: Vec<Departure>,
 }
 
@@ -51,7 +51,7 @@ pub struct Tally {
     pub missed: u64,
 }
 
-/// The kinds of duties that are counted.
+/// The kinds of duty that the mock chain's report (`Verdict`) counts as performed or missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Duty {

@@ -111,8 +111,8 @@ impl AddressDiscovery {
         }
     }
 
-    /// Returns the change of address if the router or the beacon node reports a public IP other than the one at which peers last saw this
-    /// node.
+    /// Detects whether this node's public IP differs from `seen_at`, the one at which peers last saw it. The current IP comes from the
+    /// router's port mapping, or else from the beacon node. Returns `None` if the IP is unchanged or either one is unknown.
     async fn moved(&self, seen_at: Option<Ipv4Addr>, snapshot: &AddressSnapshot) -> Option<Move> {
         let from = seen_at?;
         let port = self.config.p2p_tcp_addresses.first()?.port();

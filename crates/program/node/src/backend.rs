@@ -1,4 +1,4 @@
-//! The backend of the validator API: forwards requests to the engine and returns its responses.
+//! The backend of the validator API: forwards the validator client's requests to the duty engine and returns its responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,10 +29,11 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// retries such a request immediately, and would otherwise flood the engine.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
-/// How long to keep retrying a validator client's `SignedBuilderRequestAuth` messages, which authenticate a proposer to builders.
+/// How long this node keeps resubmitting a validator client's `SignedBuilderRequestAuth` messages to its own duty engine. These messages
+/// authenticate a proposer to builders.
 ///
-/// The client may learn the next epoch's proposers first, and the duty engine rejects the messages until it has fetched those duties too.
-/// The node retries because the client might not.
+/// The client may learn the next epoch's proposers before the duty engine does, and the engine rejects the messages until it has fetched
+/// those duties too. The node retries because the client might not.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A validator client's request to the engine, with the channel for the response.
@@ -55,8 +56,7 @@ pub(crate) struct EngineBackend {
     requests: mpsc::Sender<EngineRequest>,
     client: Client,
     progress: Arc<Progress>,
-    /// The signers of the node's built-in validator client. An external validator client may not submit messages for a validator that they
-    /// sign for.
+    /// The node's built-in validator client, if any. An external client may not submit messages for the validators that this one runs.
     signers: Option<Arc<Signers>>,
     /// The node's access to the chain. It supplies the current slot, and checks that the proposer preferences from a validator client agree
     /// with those that the cluster has already published.
@@ -77,11 +77,11 @@ impl EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Attaches the chain client, which enables two features:
+    /// Gives the backend access to the beacon nodes through `chain`, which enables two features:
     ///
     /// - Submitted proposer preferences are checked against the published ones and the cluster's gas limit.
-    /// - The engine chooses the head root that a validator client gets for sync committee messages. Partial signatures only combine if the
-    ///   nodes sign the same root.
+    /// - The duty engine chooses the head root that a validator client gets for sync committee messages. Partial signatures only combine if
+    ///   the nodes sign the same root.
     pub(crate) fn on_chain(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }
@@ -104,7 +104,8 @@ impl EngineBackend {
         self.query_keeping_reason(query, wanted).await?.map_err(api_error)
     }
 
-    /// Like `query_engine`, but returns a rejection as the engine's `Reason` instead of an API error.
+    /// Sends a query to the duty engine. `wanted` extracts the expected kind of response. Unlike `query_engine`, returns the engine's
+    /// rejection as `Ok(Err(reason))` instead of converting it to an API error.
     async fn query_keeping_reason<T>(
         &self,
         query: ClientQuery,
@@ -474,10 +475,10 @@ fn api_error(reason: Reason) -> ApiError {
     ApiError::new(status, reason.code(), reason.text())
 }
 
-/// Converts the engine's rejection of a request for an aggregate, contribution or payload to a 404. Validator clients accept a 404, but
-/// treat any 5xx as a failing server.
+/// Converts the duty engine's rejection of a request for an aggregate, contribution or payload to a 404. Validator clients accept a 404,
+/// but treat any 5xx as a failing server.
 ///
-/// `TooEarly`, `TooManyRequests` and `DutiesUnknown` keep their usual status codes.
+/// Three reasons keep their usual status codes: `TooEarly` (400), `TooManyRequests` (429) and `DutiesUnknown` (503).
 fn not_found_error(what: &str, reason: Reason) -> ApiError {
     match reason {
         Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => api_error(reason),

@@ -49,19 +49,20 @@ pub(crate) use self::builders::Builders;
 use crate::config::OptionalRequests;
 use crate::status::Status;
 
-/// Makes beacon node requests on behalf of the engine. Clones share their state.
+/// Makes beacon node requests on behalf of the duty engine. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct ChainClient {
     pub(crate) config: Arc<ChainConfig>,
     pub(crate) state: Arc<ChainState>,
-    /// The time after which responses are useless. Set if this clone serves a single duty.
+    /// The time at which the duty expires, if this client was created with `until` to serve a single duty. Later responses are useless.
     deadline: Option<Instant>,
     /// Sends partial results to the duty engine before its request has completed. For example, the head's payload hash is sent while the
     /// requested block is still being built.
     early_inputs: Option<mpsc::Sender<Input>>,
 }
 
-/// The settings and handles that a [`ChainClient`] needs.
+/// The settings and handles that a [`ChainClient`] is created with, such as the Beacon API client, the chain spec and the block proposal
+/// settings.
 pub(crate) struct ChainConfig {
     pub(crate) client: Client,
     /// The client software that the operator has declared for each beacon node, by endpoint position.
@@ -80,8 +81,8 @@ pub(crate) struct ChainConfig {
     pub(crate) complete_exits: ExitStore,
     pub(crate) optional_requests: OptionalRequests,
     pub(crate) turn: pace::Turn,
-    /// The handle to the slashing protection database. It is told which validators are slashed on chain, so that it refuses to sign for
-    /// them.
+    /// The handle to the slashing protection database (the ledger). `ChainClient` passes it the validators that are slashed on chain, so
+    /// that it refuses to sign for them.
     pub(crate) ledger: CustodyHandle,
 }
 
@@ -108,10 +109,10 @@ pub(crate) struct ChainState {
     fetches: Mutex<fetch_log::FetchLog>,
     /// Notified when fully signed exits have been stored and not yet submitted to any beacon node.
     new_exits: Notify,
-    /// Whether a beacon node has reported that no validator is active.
+    /// Whether a beacon node has reported that none of the cluster's validators is active.
     pub(crate) is_idle: AtomicBool,
-    /// Whether the node was restored from a backup, so that its key shares might be outdated. If so, seeing no attestations for an epoch is
-    /// not enough to pass the doppelganger check: nodes with newer shares may just be offline.
+    /// Whether the node was restored from a backup whose key shares the cluster might have replaced since. If so, an epoch without
+    /// attestations is not enough to pass the doppelganger check: the nodes that hold the replacement shares may just be offline.
     pub(crate) doubts_shares: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
@@ -129,9 +130,11 @@ pub(crate) struct ChainState {
     /// The retry state for messages submitted to the beacon nodes. Each attempt goes to all beacon nodes, so they share this state instead
     /// of having one each.
     submissions: https::retries::Retrier,
-    /// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
+    /// The recent Gloas slots whose block this node requested although no proposer preferences (fee recipient and gas limit) had been
+    /// published. Kept to help explain a missed block.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
-    /// The proposer settings and Gloas proposer messages received from the validator client, kept to detect misconfiguration.
+    /// The proposer settings, Gloas proposer preferences and builder authorisations received from the validator client. Kept to detect a
+    /// client that omits them or disagrees with the cluster, for example on the fee recipient.
     pub(crate) client_evidence: Mutex<crate::client_evidence::ClientEvidence>,
     /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,

@@ -26,14 +26,15 @@ use crate::status::Status;
 /// How many consecutive polls must report the same new fork schedule, different from the one in use, before the node restarts to adopt it.
 const CONFIRMATIONS: u32 = 3;
 
-/// How long a starting node waits for the beacon nodes to report their finalized epoch. It equals the default time after which a beacon
-/// node request counts as overdue.
+/// How long a starting node waits for the beacon nodes to report their finalized epoch, which shows which forks can no longer change. After
+/// this timeout the node starts anyway, and checks again in each epoch. The value equals the default time after which a beacon node request
+/// counts as overdue.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
 
 /// The chain configuration that an endpoint reports.
 type ReportedSpec = Result<Spec, EndpointFailure>;
 
-/// A node's beacon nodes, as the source of its chain configuration and fork schedule.
+/// Fetches the chain's constants and fork schedule from this node's beacon nodes, and watches the schedule for changes.
 #[derive(Clone)]
 pub(crate) struct BeaconNodes {
     pub(crate) client: Client,
@@ -130,12 +131,14 @@ impl BeaconNodes {
         })
     }
 
-    /// Marks forks as settled, meaning that they can no longer change, once all main (non-fallback) beacon nodes have finalized them.
-    /// Returns the highest finalized epoch that these beacon nodes report.
+    /// Marks a fork as *settled* (no longer able to be rescheduled) once all main beacon nodes report its activation epoch as finalized.
+    /// Main beacon nodes are those that are not fallbacks. Returns the highest finalized epoch that they report.
     ///
-    /// Nothing is settled while a main beacon node is unreachable, because it might have a different fork schedule. Nothing is settled
-    /// either while the main beacon nodes disagree about a fork that is not settled yet. The one that differs is then out of use, so its
-    /// finalized epoch is unknown.
+    /// No fork is marked in either of these cases:
+    ///
+    /// - A main beacon node is unreachable, and so might have a different fork schedule.
+    /// - The main beacon nodes disagree about a fork that is not settled yet. The node stops querying the dissenting one, so its finalized
+    ///   epoch is unknown.
     ///
     /// A beacon node that contradicts the chain's constants or already settled forks is ignored.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
@@ -153,8 +156,9 @@ impl BeaconNodes {
         responses.into_iter().max().flatten()
     }
 
-    /// Polls the beacon nodes once per slot, and requests a restart when the main ones report a different fork schedule. `wait_for_turn`
-    /// receives that schedule, and completes when it is time to restart.
+    /// Polls the beacon nodes once per slot, and requests a restart of this node when the main (non-fallback) beacon nodes report a new
+    /// fork schedule. The cluster's nodes restart in turns, so that they are not all offline at once: `wait_for_turn` receives the new
+    /// schedule, and completes when this node may restart.
     pub(crate) async fn watch<F: Future<Output = ()>>(
         self,
         mut chain: KnownChain,
@@ -228,8 +232,11 @@ impl BeaconNodes {
         }
     }
 
-    /// Returns the endpoints whose fork schedule differs from this node's, and logs a warning whenever that changes. `dissent` stores each
-    /// endpoint's last reported difference between calls, so that an endpoint does not count as agreeing just because it is unreachable.
+    /// Returns the beacon nodes whose fork schedule differs from this node's, or `None` if there are none. Logs a warning if they or their
+    /// differences have changed since the previous call.
+    ///
+    /// `dissent` keeps each beacon node's last reported difference between calls, so that it does not count as agreeing just because it is
+    /// unreachable.
     fn find_dissent(
         &self,
         chain: &KnownChain,

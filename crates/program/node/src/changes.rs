@@ -179,8 +179,8 @@ struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
-    /// The IDs of the exit requests for which `record_exits` has already saved which operators hold the signed voluntary exits. Later calls
-    /// skip them.
+    /// The IDs of the operators' requests for signed voluntary exits that `record_exits` has already handled, so that later calls skip
+    /// them. That method records on disk who may hold the signed exits, and so could exit the validators.
     recorded: BTreeSet<Id>,
     /// The IDs of the exit requests for which `record_exits` has failed to write to disk. The write is retried, and this set ensures that
     /// the failure is logged only once per request.
@@ -215,7 +215,8 @@ impl Changes<'_> {
         Ok(true)
     }
 
-    /// Whether a cluster change is in progress. If so, its state can change without any new message, for example when a suggestion expires.
+    /// Whether a cluster change is in progress. If so, the caller must keep polling, because the state can change without any new message,
+    /// for example when a suggested change expires.
     fn is_active(&self) -> bool {
         let now = unix_now();
         self.ceremony.suggestion().is_some()
@@ -228,7 +229,7 @@ impl Changes<'_> {
                 .any(|entry| matches!(entry.state(now), State::Open | State::Agreed))
     }
 
-    /// Closes each suggested cluster change that has taken effect, or that can no longer take effect.
+    /// Marks each suggested cluster change as no longer pending if it has taken effect, or if a later change has superseded it.
     fn close_suggestions(&mut self, now: u64) -> Result<(), store::Error> {
         // A job also ends if later registrations are in effect. So the look at those has to follow the job's end.
         let combined = self.combining.take_finished();
@@ -306,7 +307,8 @@ impl Changes<'_> {
     }
 
     /// Sends the peers this operator's partial signatures on the exits or validator registrations in the cluster change `id`. `phalanx
-    /// approve` saved them earlier, and the node withholds them until enough operators have approved the change.
+    /// approve` created these signatures but only saved them on disk, because they must not be sent until enough operators have approved
+    /// the change.
     ///
     /// If the saved signatures are unusable, notifies the peers that this node has failed to carry out the change.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
@@ -319,7 +321,9 @@ impl Changes<'_> {
         self.store(message)
     }
 
-    /// Puts a cluster change into effect after enough operators have approved it and sent their partial signatures.
+    /// Puts a cluster change into effect after enough operators have approved it and sent their partial signatures. A builder list has no
+    /// signatures to combine, so it applies at once. For exits or validator registrations, this starts combining the operators' partial
+    /// signatures on them.
     fn apply_change(&mut self, id: Id) -> Result<(), store::Error> {
         let Some(entry) = self.stored.pool.entry(id) else { return Ok(()) };
         // A list of builders has no signatures to combine, so it takes effect at once.
@@ -376,8 +380,8 @@ impl Changes<'_> {
 
     /// Marks the cluster change `id`, which removes this node's operator, as done after its key ceremony.
     ///
-    /// If `last_epoch`, the last epoch in which the old key shares may sign, is known, also signs a confirmation of the change for the
-    /// peers.
+    /// Also signs a report for the peers that the change has happened. Proving a change takes reports from several operators, and those who
+    /// remain may not be enough. The report is skipped if `last_epoch`, the last epoch in which the old key shares may sign, is unknown.
     fn finish_as_leaving_operator(
         &mut self,
         id: Id,

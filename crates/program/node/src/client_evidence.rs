@@ -15,7 +15,10 @@ use eth::{Address, Slot};
 /// Clients resend their settings every epoch, but may stop at the Gloas fork. Without this limit, the report might then never clear.
 const SETTING_EPOCHS: u64 = 4;
 
-/// The maximum number of builder requests recorded per slot.
+/// The maximum number of builders that `note_builder_request` remembers per slot.
+///
+/// In Gloas, the validator client signs one message per builder to authorise bid requests. The node remembers those builders, so that it
+/// can warn if the client leaves out one that the cluster uses.
 const REQUESTS_MAX: usize = 64;
 
 /// The kind of request in which the validator client sent a fee recipient: a proposer preparation or a builder registration.
@@ -41,7 +44,8 @@ pub(crate) struct Comparison {
     pub(crate) wanted: Setting,
 }
 
-/// The proposer preferences and builder requests that the validator client has signed for one slot.
+/// What the validator client has signed for one Gloas proposal slot: the proposer preferences, and the authorisations to request bids from
+/// builders.
 #[derive(Debug, Default)]
 struct Signed {
     preferences: Option<Comparison>,
@@ -50,8 +54,8 @@ struct Signed {
     builders: BTreeSet<Vec<u8>>,
 }
 
-/// The proposer settings and Gloas messages that the validator client has sent, kept to detect misconfiguration. The caller must only pass
-/// in the cluster's validators and slots in the next few epochs.
+/// The proposer settings and Gloas messages that the validator client has sent, kept to detect misconfiguration. The caller must filter
+/// what it passes in: validators must belong to the cluster, and slots must lie within the next few epochs.
 #[derive(Debug, Default)]
 pub(crate) struct ClientEvidence {
     /// Whether the validator client has sent proposer settings, such as a fee recipient, for any of the validators that it must sign for.
@@ -59,7 +63,8 @@ pub(crate) struct ClientEvidence {
     /// The proposer settings, such as fee recipients, in which the validator client differs from the cluster. Keyed by validator and by the
     /// kind of request that carried the setting. Each entry has the slot in which the setting last arrived.
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
-    /// The request kinds whose latest request could not be parsed, with the slot of that request.
+    /// For each kind of request (proposer preparation or builder registration) whose latest request could not be parsed, the slot in which
+    /// that request arrived.
     unreadable: BTreeMap<Source, Slot>,
     /// The cluster's validator that is due to propose in each Gloas slot. After the slot, `close_proposals` removes the entry and checks
     /// that the validator client sent the messages that the proposal needed.
@@ -98,20 +103,21 @@ impl ClientEvidence {
         }
     }
 
-    /// Sets the expected proposers for these slots, replacing earlier entries because a reorg may have changed them.
+    /// Records which of the cluster's validators propose in `slots`, to check later that the validator client sent the messages that those
+    /// proposals needed. Replaces earlier entries for these slots, because a reorg may have changed them.
     pub(crate) fn expect(&mut self, slots: Range<Slot>, proposers: impl Iterator<Item = (Slot, GroupKey)>) {
         self.proposers.retain(|slot, _| !slots.contains(slot));
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Checks what the validator client sent for each block proposal before the slot `now`, and then forgets those proposals. Returns the
-    /// slot and the problems of the latest one that could be checked.
+    /// Checks what the validator client sent for the block proposals before slot `now`, and then forgets them. Returns the latest checked
+    /// proposal's slot and its problems, which can be:
     ///
-    /// Proposer preferences that differ from the cluster's settings are always a problem. If `had_to_send` returns true, the client must
-    /// also have sent preferences, and a signed bid request for each of `builders`.
+    /// - proposer preferences that differ from the cluster's settings;
+    /// - missing preferences, or no signed bid request for one of `builders`.
     ///
-    /// `had_to_send` returns false if, for example, the client may have sent its messages before this node restarted. The proposal is then
-    /// skipped if no preferences arrived.
+    /// Missing messages count only if `had_to_send` returns true for the proposal. It returns false if, for example, the client may have
+    /// sent them before this node restarted. If it returns false and no preferences arrived, the proposal is not checked at all.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,

@@ -26,17 +26,17 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes to use when the main ones fail. They are not trusted for the chain's constants and fork schedule.
     pub fallback_beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes whose providers limit the request rate. They receive all submissions but, unlike fallback nodes, are queried only while
-    /// no other beacon node is healthy. They are not trusted for the chain's constants and fork schedule.
+    /// Beacon nodes whose providers limit the request rate. Fallback nodes are queried in every slot, but these spares only while no other
+    /// beacon node is healthy. They still receive all submissions. They are not trusted for the chain's constants and fork schedule.
     pub spare_beacon_node_endpoints: Vec<Url>,
     /// How many of this node's beacon nodes must agree on an attestation's source and target before it accepts them. The number is not
     /// lowered when some beacon nodes are down. `None` sets no minimum.
     pub beacon_node_quorum: Option<u8>,
     /// If true, the node accepts an attestation's source and target only if two different consensus clients and two different execution
-    /// clients agree on them. The clients that peers use count too.
+    /// clients agree on them. Peers report their own beacon nodes' clients and checkpoints, and those count too.
     pub two_client_rule: bool,
-    /// The clients behind each beacon node as declared by the operator, in the order of [`Config::all_beacon_node_endpoints`]. May have
-    /// fewer entries than there are endpoints.
+    /// The consensus and execution client software of each beacon node as declared by the operator, in the order of
+    /// [`Config::all_beacon_node_endpoints`]. May have fewer entries than there are endpoints.
     pub beacon_node_clients: Vec<Clients>,
     /// Extra HTTP headers to send with beacon node requests.
     pub beacon_node_headers: Vec<(String, String)>,
@@ -60,7 +60,8 @@ pub struct Config {
     pub validator_api_address: Option<SocketAddr>,
     /// The TLS files for the validator API, or `None` for plain HTTP.
     pub validator_api_tls: Option<TlsFiles>,
-    /// The validator client's proposer config, if it is not at the default path.
+    /// The path of the file that gives an external validator client its fee recipients, gas limits and builders. `None` means
+    /// `vc-config/proposer-config.json` in the data directory.
     pub proposer_config_file: Option<PathBuf>,
     /// Set this if the node's validator client can only sign full blocks. To keep messages small, the cluster normally agrees on a blinded
     /// block even if it was built locally. While a node with this setting is connected, all nodes send locally built blocks in full.
@@ -91,8 +92,8 @@ pub struct Config {
     pub builder_min_bid: u64,
     /// The block graffiti: either one value for all validators, or a comma-separated list with one per validator in lock order.
     pub graffiti: Option<String>,
-    /// The keymanager API of the validator client or remote signer. The node imports any missing keystores through it. Before a key
-    /// rotation, it also imports the new keystores.
+    /// The keymanager API of the validator client or remote signer. The node uses it to import any of its keystores that the client or
+    /// signer lacks. Before the cluster switches to new key shares, it also imports their keystores.
     pub switch_keymanager: Option<SwitchKeyManager>,
     /// An execution node, used to check what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
@@ -109,7 +110,8 @@ pub struct Config {
     /// The names that this node uses for the cluster's nodes, in lock order. If empty, names are derived from the node keys.
     pub peer_names: Vec<String>,
     /// Whether the operator has confirmed that Charon ran in this data directory and has stopped. Charon keeps no slashing protection
-    /// database, so the node may then create one, unless Phalanx has already run here.
+    /// database, so a missing one is then expected and the node may create it. Ignored if Phalanx has already run here, because its
+    /// database should then exist.
     pub is_after_charon: bool,
     /// Whether the operator has confirmed that the slashing protection database (ledger) is up to date, and not an older copy. The node may
     /// then sign without first asking its peers what they have seen it sign. Ignored if the database may be missing signatures because it
@@ -138,18 +140,20 @@ pub struct Config {
 /// and check that published messages were included on chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalRequests {
-    /// Send only the beacon node requests that duties need.
+    /// Send only the beacon node requests that duties need. Skip optional ones, such as for rewards and inclusion checks.
     Off,
     /// Send optional requests, such as for rewards, unless they need a historical beacon state. Pause them for a while after a slow
     /// response.
     Recent,
-    /// Send all optional requests, such as for rewards, even those that need a historical beacon state. Pause them only if a response
-    /// arrives more than a slot after the end of the slot in which it was requested.
+    /// Send all beacon node requests that duties do not need, such as for rewards, even if they require a historical beacon state.
+    ///
+    /// These requests still pause for some epochs after a slow response, but only if a request from slot N is answered after slot N + 1 has
+    /// ended.
     All,
 }
 
-/// The keymanager API of a validator client or a remote signer. The node imports keystores through it, including the new ones before a key
-/// rotation (the *switch*).
+/// The keymanager API of a validator client or a remote signer. The node imports keystores through it, including those of new key shares
+/// before the cluster switches to them.
 ///
 /// This type has no `Debug`, because the address may hold a password.
 #[derive(Clone)]
@@ -161,7 +165,8 @@ pub struct SwitchKeyManager {
 }
 
 impl Config {
-    /// Returns true if the node accepts blocks from builders, according to its own setting or else the one that it learned from its peers.
+    /// Returns true if the node accepts blocks from builders. This is the operator's `builder_api` setting or, if that is unset, the
+    /// majority choice of the cluster's operators as last saved on disk.
     pub fn takes_builders(&self) -> bool {
         self.builder_api.unwrap_or_else(|| store::builders::read_learned_setting(&self.data))
     }
@@ -185,8 +190,9 @@ impl Config {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }
 
-    /// Returns whether each beacon node is a main, fallback or spare node, and the operator's conditions for accepting an attestation's
-    /// source and target. The conditions are how many beacon nodes must agree, and whether two different client implementations must agree.
+    /// Returns each beacon node's role: main, fallback (always queried, but its checkpoints count only when the main ones fail) or spare
+    /// (rate-limited, used as a last resort). Also returns the operator's conditions for accepting an attestation's source and target: how
+    /// many beacon nodes must agree, and whether two different client implementations must agree.
     pub fn beacon_rules(&self) -> BeaconRules {
         let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
         BeaconRules {

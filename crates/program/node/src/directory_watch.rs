@@ -17,8 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
     changes: Arc<AtomicU64>,
-    /// The value of the shared counter `changes`, and the time, when `should_read` last returned true on this instance. `None` before the
-    /// first call.
+    /// How many directory changes had been counted when this clone last told its task to reread the files, and when that was. `None` before
+    /// the first call to `should_read`.
     seen: Option<(u64, Instant)>,
     fallback: Duration,
 }
@@ -35,8 +35,8 @@ impl DirectoryWatch {
         DirectoryWatch { changes, seen: None, fallback: if is_watching { fallback } else { Duration::ZERO } }
     }
 
-    /// Returns true if the caller should reread its files, because something has changed or the fallback interval has elapsed since its
-    /// last read.
+    /// Returns true if the caller should reread its files, because a watched directory has changed or `fallback` has elapsed since its last
+    /// read. The periodic reread catches files edited in place, which the watch cannot detect.
     pub(crate) fn should_read(&mut self) -> bool {
         let changes = self.changes.load(Ordering::SeqCst);
         let is_current = self.seen.is_some_and(|(seen, at)| seen == changes && at.elapsed() < self.fallback);

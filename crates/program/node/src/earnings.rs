@@ -28,8 +28,8 @@ use crate::Config;
 use crate::chain::ChainClient;
 use crate::chain::pace::{Effort, Pace};
 
-/// How many past epochs the earnings collector revisits. It detects reorgs in these epochs. It also fills gaps in them, if the operator
-/// allows requests for historical states.
+/// How many past epochs the earnings collector checks for reorgs and for rewards that it has not fetched yet. Rewards more than two epochs
+/// old need a historical beacon state, so they are fetched only with `--optional-requests all`.
 const CATCH_UP_EPOCHS: u64 = 16;
 
 /// The maximum number of attempts to fetch one epoch's rewards. The attempts rotate through the beacon nodes.
@@ -46,8 +46,9 @@ struct Unfinished {
     tries: usize,
     /// The earliest slot in which to retry fetching the epoch's rewards from a beacon node.
     not_before: Slot,
-    /// True if part of this epoch's rewards was stored before the node restarted. New data then overwrites the stored data only if it is
-    /// complete. A partial result could lack rewards that were stored earlier and that the beacon nodes no longer serve.
+    /// True if part of this epoch's rewards was stored before the node restarted. Newly fetched rewards then overwrite the stored ones only
+    /// if none of the epoch's rewards is missing from them. A partial result could lack rewards that were stored earlier and that the
+    /// beacon nodes no longer serve.
     is_inherited: bool,
 }
 
@@ -111,7 +112,8 @@ impl Collector {
         }
     }
 
-    /// Creates the task that checks the fee payments of the cluster's blocks. It shares this collector's history file.
+    /// Creates the task that checks the fee payments of the cluster's blocks. It writes to the same earnings database in which this
+    /// `Collector` stores the validators' rewards.
     pub(crate) fn fee_check(&self, execution_node: Option<url::Url>) -> FeeCheck {
         let chain = self.chain.clone();
         let file = self.file.clone();
@@ -227,7 +229,8 @@ impl Collector {
         )
     }
 
-    /// Picks the beacon node for attempt number `tries`, and returns it with its head slot.
+    /// Picks the beacon node to fetch rewards from, and returns it with its head slot. `tries` counts the earlier attempts, so that each
+    /// retry moves on to the next beacon node.
     async fn source(&mut self, tries: usize) -> Option<(RewardSource, Slot)> {
         let mut sources = self.chain.config.client.reward_sources();
         sources.sort_by_key(|source| self.proven.is_none_or(|(_, position)| position != source.position()));
@@ -287,7 +290,11 @@ impl Collector {
         Ok(true)
     }
 
-    /// Records why an epoch is missing from the earnings history. Only the first of consecutive missing epochs is logged at INFO.
+    /// Reports that an epoch's rewards could not be fetched in full. `unreported` is the error, or `None` if a response merely omitted some
+    /// validators.
+    ///
+    /// If `is_notable`, also keeps an explanation for the operator and logs it at INFO. Of consecutive incomplete epochs, only the first is
+    /// logged at INFO.
     fn explain(&mut self, epoch: Epoch, unreported: Option<Unreported>, is_notable: bool) {
         let error = unreported.map_or("the response is missing some validators".to_owned(), |unreported| {
             unreported.to_string()
@@ -302,7 +309,8 @@ impl Collector {
         }
     }
 
-    /// Discards the epochs that a reorg has changed, so that they are collected again, and marks finalized epochs as settled.
+    /// Discards the stored rewards of epochs that a reorg has changed, so that they are fetched again. Marks the stored rewards of
+    /// finalized epochs as settled, after which they can no longer be overwritten.
     async fn review(&mut self, now: Epoch) -> Result<(), FileError> {
         let config = Arc::clone(&self.chain.config);
         let open = self.on_disk(move |file| file.progress(now)).await?.open;

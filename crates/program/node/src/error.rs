@@ -17,9 +17,10 @@ pub enum Error {
         /// Why the value is invalid.
         why: Explanation,
     },
-    /// No beacon node is on the chain that matches the stored chain constants.
+    /// No beacon node matches the chain configuration, such as the genesis and fork schedule, that this node has saved in its data
+    /// directory.
     OtherChain {
-        /// How each beacon node's chain differs from the stored one.
+        /// How each beacon node's chain differs from the chain configuration that this node has saved.
         cause: beacon::Error,
         /// The file that stores the chain constants.
         path: PathBuf,
@@ -58,7 +59,8 @@ pub enum Error {
     MustBeConfined {
         /// Why the sandbox is unavailable.
         why: String,
-        /// True if a setting requires the sandbox. False if it is required because the node ran sandboxed before.
+        /// True if `--require-confinement` is set. False if the sandbox is required only because the node has used it on an earlier start,
+        /// and so must not fall back to running without it.
         is_required: bool,
     },
     /// The node's sandboxed process exited without reporting a result.

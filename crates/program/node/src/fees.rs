@@ -42,12 +42,12 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The capacity of each peer's message queue, enough for the registrations of 100,000 validators.
 const WAITING: usize = 128;
 
-/// A peer event that is relevant to syncing validator registrations.
+/// An event that makes this node exchange builder registrations with a peer, so that both use the same fee recipients and gas limits.
 pub(crate) enum PeerUpdate {
     /// The peer has connected. While it was disconnected, it may have missed builder registrations that change a fee recipient or gas
     /// limit.
     Connected,
-    /// The peer has sent these registrations.
+    /// The peer has sent this node these builder registrations, which may change a validator's fee recipient or gas limit.
     Sent(Vec<SignedValidatorRegistration>),
 }
 

@@ -28,8 +28,8 @@ use crate::chain::pace::Pace;
 /// How many epochs to wait before querying a beacon node again, after it has passed a check that it is ready for the Gloas fork.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// How many epochs to wait before repeating a successful test of whether a component, such as a remote signer, is ready for the Gloas fork.
-/// Applies to tests that do not query a beacon node.
+/// How many epochs to wait before checking a component, such as a remote signer, again after it has passed a check that it is ready for the
+/// Gloas fork. Checks that query a beacon node use `BEACON_NODE_EPOCHS` instead.
 const OTHER_EPOCHS: u64 = 2;
 
 /// Keeps testing whether the beacon nodes, the validator client, the builders and the execution client are ready for the Gloas fork. Never

@@ -72,8 +72,9 @@ pub(crate) struct Keeper {
     /// The exit reason that the sandboxed node process has reported: stopped, restart needed, or failed.
     pub(crate) ended: OnceLock<Ended>,
     member: OnceLock<Member>,
-    /// The cluster lock and the keystores, held between two of the node's startup requests. `Prepare` reads them from disk. `Open` takes
-    /// them when it opens the slashing protection database and starts decrypting the keystores.
+    /// The cluster lock and the keystores, held between two requests that the node sends to this key-holding process at startup.
+    /// `Request::Prepare` reads them from disk. `Request::Open` takes them when it opens the slashing protection database and starts
+    /// decrypting the keystores.
     awaiting_open: Mutex<Option<(Arc<Lock>, Option<Keystores>)>>,
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
@@ -238,7 +239,8 @@ impl Keeper {
         self.prepared.cancel();
     }
 
-    /// Waits until the progress of decryption differs from `last_seen`. Returns that progress, and the validators whose shares can sign.
+    /// Waits until the progress of keystore decryption differs from `last_seen`. Returns that progress, and the validators whose key shares
+    /// can sign.
     async fn await_decryption_progress(&self, last_seen: Option<Decryption>) -> Result<Response, Error> {
         let mut decryption = self.decryption.subscribe();
         let (custody, _) = self.opened()?;
@@ -251,7 +253,8 @@ impl Keeper {
         Ok(Response::Shares(progress, custody.validators()))
     }
 
-    /// Closes the ledger permanently, so that the operator can move its file as soon as the node has stopped.
+    /// Closes the slashing protection database permanently, so that its file is no longer in use once the node has stopped. The operator
+    /// can then move the file immediately.
     pub(crate) async fn close(&self) {
         drop(self.control_server.lock().take());
         if let Some((custody, _)) = self.opened.get() {
@@ -359,10 +362,11 @@ impl Keeper {
             .expect("the system has threads");
     }
 
-    /// Parses the chain configuration that the node's networking code sends, and checks it against the built-in or stored chain constants.
+    /// Parses the chain configuration that the node has sent to this key-holding process, and checks it against the built-in or stored
+    /// chain constants.
     ///
-    /// The slashing protection database computes the current epoch from these constants. The check stops an attacker who controls the
-    /// networking code from changing that epoch.
+    /// The node is exposed to the network and may be compromised. The slashing protection database computes the current epoch from these
+    /// constants, so the check stops an attacker from changing that epoch.
     fn check_chain(&self, chain_json: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain_json.as_bytes(), network).map_err(refused)?;
@@ -475,11 +479,11 @@ impl Keeper {
     }
 }
 
-/// Reads the keystores, or returns `None` if no keystore directory is configured. Fails if the slashing protection database is missing and
-/// nothing in the data directory allows creating an empty one.
+/// Checks that the slashing protection database exists or may be created, then reads the keystores. Returns `None` if no keystore directory
+/// is configured.
 ///
-/// Charon keeps no such database, so the first start after migrating from Charon writes a marker file that allows creating one. `is_trial`
-/// means that the caller only tests whether the node could start, so no marker is written.
+/// Charon keeps no such database, so the first start after migrating from Charon writes a marker file that allows creating an empty one.
+/// `is_trial` means that the caller only tests whether the node could start, so no marker is written.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],

@@ -81,7 +81,8 @@ async fn next_shares(
 }
 
 impl Delivery {
-    /// Retries the import until the keymanager has these key shares. `lock` labels their cluster lock in the log.
+    /// Imports the keystores for `shares` from `directory` through the keymanager API, retrying until it has them all. `lock` is a label
+    /// for the log: `present` for the current cluster lock's shares, or `next` for those of its replacement.
     async fn deliver(&self, lock: &'static str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
         let mut backoff = Backoff::new(POLL_INTERVAL, MAX_BACKOFF);
         let mut logged = None;

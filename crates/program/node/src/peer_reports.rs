@@ -32,8 +32,8 @@ impl PeerReports {
         });
     }
 
-    /// Returns the state that each operator's node last announced, such as its cluster lock hash and whether it has a backup, together with
-    /// its current connection state.
+    /// Returns, for each operator, whether its node is connected and what that node last reported about itself, such as its cluster lock
+    /// hash and whether it has a backup.
     pub(crate) fn operators(&self, host: &net::Host) -> BTreeMap<PeerIndex, Operator> {
         let connected = host.connected();
         let other_shares = host.other_shares().borrow().clone();

@@ -106,7 +106,8 @@ impl OpenFiles {
         self.part(4, 1_024)
     }
 
-    /// Returns the maximum number of connections to the monitoring address.
+    /// Returns the maximum number of connections to the HTTP server for metrics and status. It is a sixteenth of the open file limit, up to
+    /// 256.
     pub(crate) fn monitoring_connections(self) -> usize {
         self.part(16, 256)
     }

@@ -1,5 +1,9 @@
-//! Restarts that the node requests itself, because something that it read at startup has changed: the chain's fork schedule, the system
-//! time, the cluster lock, or whether the node may run in the sandbox.
+//! Lets the node request its own restart when something that it read at startup has changed:
+//!
+//! - the chain's fork schedule;
+//! - the system time;
+//! - the cluster lock, which lists the cluster's operators and validators;
+//! - whether the node may run in the sandbox that isolates it from the key shares.
 //!
 //! Every signature depends on these, so restarting is the safe response. The new process asks its peers for the highest epochs and slots
 //! that they have seen it sign. It does not vote in consensus instances that were already running.
@@ -18,8 +22,8 @@ pub enum RestartReason {
     Forks,
     /// A cluster change has produced a new cluster lock, and the node must load it.
     NextLock,
-    /// The node has to leave its sandbox because a key ceremony needs access to the key shares, or it can return to the sandbox after a key
-    /// ceremony or a restore.
+    /// The node must restart to turn its sandbox off or on. The sandbox hides the key shares, so it is turned off for a key ceremony, which
+    /// needs them. It is turned on again after a key ceremony or a restore.
     Confinement,
 }
 

@@ -62,13 +62,14 @@ pub(crate) struct Components {
     /// The partial selection proofs that an earlier run of the node saved to disk, each set with the peer that signed it.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
     pub(crate) data: DataDirectory,
-    /// The slot in which the new key shares start signing. Only set on the first start with those shares.
+    /// The slot in which the node's key shares start signing, if this is its first start since a key ceremony replaced them. Otherwise
+    /// `None`.
     pub(crate) new_shares_begin: Option<eth::Slot>,
     /// The channel to the task that saves the peers' watermarks to disk. These are the highest epochs and slots that this node has seen
     /// each peer sign.
     pub(crate) peer_watermarks: watch::Sender<parking_lot::Mutex<PeerMemory>>,
-    /// The state of the brake, which halts signing after a validator is slashed. Initially holds the record from disk, then passes the
-    /// engine's updates on to be stored.
+    /// The state of the brake, which halts signing after a validator is slashed. The channel starts with the state loaded from disk. The
+    /// runtime sends each change on it to the task that saves it.
     pub(crate) brake: watch::Sender<duty::BrakeRecord>,
     pub(crate) recorder: Option<Recorder>,
     pub(crate) keys: Arc<KeyTable>,
@@ -114,14 +115,16 @@ pub(crate) struct Runtime {
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
     /// The peers that have announced on their current connection that they are shutting down.
     leaving_peers: BTreeSet<qbft::PeerIndex>,
-    /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
+    /// Voluntary exits with this node's partial signature, loaded from disk at startup. Each is resubmitted to the duty engine once its
+    /// validator has been found on the chain.
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The versions, protocols and block types that the cluster has negotiated, as last logged. Kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// The new chain head, if the duty engine (the state machine that runs the duties) chose one while handling the current input.
+    /// The new chain head, if the node switched to one while the duty engine (the state machine that runs the duties) handled the current
+    /// input.
     ///
-    /// The head may be the cluster's own block, published by a peer. The runtime checks for that afterwards and tells the engine, so that
-    /// the proposal does not count as missed.
+    /// Afterwards, the runtime checks whether that block is one of the cluster's own proposals. Another cluster node may have published it
+    /// first, and the engine must be told so that it does not count the proposal as missed.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }

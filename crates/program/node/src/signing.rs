@@ -49,11 +49,11 @@ pub(crate) struct OwnSigning {
 }
 
 impl OwnSigning {
-    /// Starts the built-in validator client for all validators whose key shares the signers hold. Does not wait for keystore decryption to
-    /// finish.
+    /// Starts the built-in validator client for all validators that have a key share in `shares` or `remote_signers`. Does not wait for
+    /// keystore decryption to finish.
     ///
-    /// On the first start with new shares, `new_shares_begin` is the slot in which they take effect. The client performs that slot's duties
-    /// even if the slot has begun, since all nodes start in it.
+    /// On the first start after the key shares were replaced, `new_shares_begin` is the slot in which the new ones take effect. All of the
+    /// cluster's nodes restart during that slot, so the client performs its duties even if it has already begun.
     pub(crate) fn start(
         backend: EngineBackend,
         chain: ChainClient,
@@ -113,7 +113,7 @@ impl OwnSigning {
         OwnSigning { client, signers, selections, proposer_messages, spec, coming_duties, tasks }
     }
 
-    /// The node's keystores and remote signers.
+    /// Returns the combined signer, which signs with the node's local key shares and its remote signers.
     pub(crate) fn signers(&self) -> Arc<Signers> {
         Arc::clone(&self.signers)
     }

@@ -32,7 +32,8 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    /// Creates the status of a node that is starting now. `needed` is the number of other peers in a quorum.
+    /// Creates the status of a node that is starting now. `needed` is the number of peers that this node needs for a consensus quorum: the
+    /// quorum size minus one.
     pub(crate) fn new(needed: usize, now: Time) -> Status {
         Status {
             observations: Arc::new(Mutex::new(Observations::new(needed, now))),

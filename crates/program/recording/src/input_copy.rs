@@ -17,8 +17,9 @@ use super::schema::{Bytes, Line};
 use super::signature_mark::{MARK, mark, mark_own};
 use super::whole_block;
 
-/// The placeholder share index in every recorded set of partial signatures. With it, different peers' sets for the same messages encode to
-/// the same bytes, which compress well. The reader derives the real index from the sender.
+/// The placeholder that replaces the share index of each partial signature when a peer's message is recorded for `phalanx replay`.
+/// Different peers' messages for the same duty then encode to the same bytes, which compress well. The reader derives the real index from
+/// the sender.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
 
 /// The estimated memory in bytes that any queued copy of a duty engine input uses. Variable-size contents, such as lists of signatures, are
@@ -29,10 +30,10 @@ pub(super) const INPUT_BYTES: usize = 1 << 10;
 /// messages, that are waiting to be recorded for `phalanx replay`.
 const ITEM_BYTES: usize = 512;
 
-/// The size in bytes of an aggregate that covers all committees.
+/// The estimated size in bytes of an aggregate attestation that covers all of a slot's committees.
 const AGGREGATE_BYTES: usize = 17 << 10;
 
-/// Estimates how many bytes of memory a copy of the input keeps alive.
+/// Estimates how many bytes of memory the `InputCopy` of this duty engine input keeps alive while it waits to be written to disk.
 pub(super) fn size_of_copy(input: &Input) -> usize {
     let items = |count: usize| count * ITEM_BYTES;
     let listed = match input {
@@ -143,7 +144,7 @@ impl InputCopy {
         }
     }
 
-    /// Encodes the input as the line that is written to the recording.
+    /// Encodes this duty engine input as a line of the duty trace, the file that `phalanx replay` reads.
     pub(super) fn line(self, codec: &Codec) -> Line {
         match self {
             InputCopy::Line(line) => *line,

@@ -36,15 +36,16 @@ fn duty((slot, number): DutyName) -> Result<Duty, String> {
 }
 
 impl Line {
-    /// Tags the line with the beacon node that it came from. Lines from the first beacon node are left untagged.
+    /// Tags this line of the duty trace with the beacon node that supplied its data. Lines for the first beacon node are left untagged.
     pub(super) fn of_beacon_node(self, BeaconNodeId(source): BeaconNodeId) -> Line {
         if source == 0 { self } else { Line::From { source, input: Box::new(self) } }
     }
 
-    /// Converts an input of the duty engine to a line of the duty trace.
+    /// Converts an input of the duty engine (the state machine that performs validator duties) to a line of the file that `phalanx replay`
+    /// reads.
     ///
-    /// Does not handle inputs that can be large, such as peer messages and fetched duty data, and returns `Line::Tick` as a placeholder for
-    /// them. `InputCopy` encodes those on the writer thread.
+    /// Inputs that can be large, such as peer messages and fetched duty data, must be encoded with `InputCopy::line` instead. For those,
+    /// this function returns only a dummy value, `Line::Tick`.
     pub(super) fn of(input: &Input) -> Line {
         match input {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),
@@ -371,7 +372,8 @@ pub(super) enum Recorded {
     Permit(Duty, Vec<GroupKey>),
 }
 
-/// Decodes the recorded full block that belongs to `value`, a consensus value that holds the same block in blinded form.
+/// Decodes the recorded full version of the blinded block in `value`, which is a proposal for the cluster's consensus. `ssz` is the full
+/// block's encoding without its blobs and blob proofs, and `blob_bytes` is the size of those omitted parts.
 fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
         return Err("a block is attached to a value that is not a block".to_owned());

@@ -19,7 +19,7 @@ pub struct Lines {
     read: Vec<u8>,
     used: usize,
     unpacker: Unpacker,
-    /// Whether the decompressor may have more output without further input.
+    /// Whether the zstd decompressor, `unpacker`, may still produce output without reading more of the file.
     has_more: bool,
     text: Text,
 }

@@ -1,4 +1,5 @@
-//! Limits how many bytes of duty engine inputs are written to the duty trace for each peer, and for the node itself.
+//! Limits how many bytes each peer, and the node itself, can add to the duty trace. That is the on-disk log of peer messages, beacon node
+//! responses and other inputs that `phalanx replay` reads.
 //!
 //! Inputs are recorded before they are validated. Without a per-peer limit, one peer could fill the memory while the disk is slow, keep the
 //! disk that holds the slashing protection database busy, and push everything else out of the trace within seconds.
@@ -10,9 +11,10 @@ use duty::Time;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of bytes from one peer, or from the node itself, that may be queued for writing to the duty trace.
+/// The maximum number of bytes from one peer, or from the node itself, that may be queued for writing to the duty trace (the file that
+/// `phalanx replay` reads).
 ///
-/// This is also the burst size of each peer's rate limit, enough for three messages with the largest blocks.
+/// A peer's rate limit also allows a burst of this many bytes, which is enough for three messages with the largest blocks.
 pub(super) const WAITING_BYTES: usize = 32 << 20;
 
 /// The sustained rate limit for writing one peer's messages to the duty trace, in bytes per slot. It keeps one peer from flooding the
@@ -28,8 +30,8 @@ pub(super) struct Quotas {
 
 struct Quota {
     waiting: Arc<Semaphore>,
-    /// The state of the leaky-bucket rate limiter: the time at which the peer's bucket will be empty. Each message adds its size to the
-    /// bucket, which drains at [`BYTES_PER_SLOT`].
+    /// The time at which the peer's rate limit will have its full allowance again. Each recorded message moves this time later in
+    /// proportion to its size, by one slot per [`BYTES_PER_SLOT`] bytes.
     paid_at: Time,
 }
 

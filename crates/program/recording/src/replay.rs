@@ -35,7 +35,7 @@ pub enum ReplayError {
         /// The underlying I/O error.
         cause: std::io::Error,
     },
-    /// A line is corrupt, or was written by another program.
+    /// A line of the file being replayed is corrupt, or was written by another program.
     #[error("{} line {line}: {why}", path.display())]
     Line {
         /// The path of the recording.
@@ -65,10 +65,11 @@ pub struct Step<'a> {
     pub lost: u64,
     /// The engine's outputs for this input.
     pub outputs: &'a [Output],
-    /// True if the step is only routine status traffic: an unchanged status arrived from a peer, or it was time to send this node's own.
+    /// True if the replayed input is only routine heartbeat traffic: a peer's periodic status message arrived unchanged, or it was time for
+    /// this node to send its own.
     pub is_routine: bool,
-    /// Whether the cluster is known to use the fast protocol, Phalanx's extension of Charon's protocol. That requires all peers to support
-    /// it.
+    /// Whether the cluster is known to use the fast protocol, Phalanx's extension of Charon's consensus protocol
+    /// (docs/protocol/fast-protocol.md). That requires all peers to support it.
     pub is_fast: bool,
     /// The chain's configuration.
     pub spec: &'a Spec,
@@ -124,7 +125,7 @@ fn header(path: &Path, line: &[u8]) -> Result<Header, ReplayError> {
     }
 }
 
-/// The cluster's peers, threshold and validators, as read from a recording's header.
+/// The cluster's peers, threshold and validators, as read from the header of the file being replayed.
 struct Members {
     peers: Vec<NodePublicKey>,
     threshold: usize,
@@ -157,7 +158,7 @@ impl Members {
     }
 }
 
-/// The engine that receives the recorded inputs, with the state needed to replay them.
+/// A new duty engine (the state machine that performs validator duties), with the state needed to feed it the inputs that a node recorded.
 struct Actor {
     engine: Engine,
     codec: Codec,
@@ -165,7 +166,7 @@ struct Actor {
     /// For each duty, the duty engine's latest request to the slashing protection database for permission to sign. Kept to recreate the
     /// recorded response.
     requests: BTreeMap<Duty, Request>,
-    /// The latest status from each connected peer, formatted for display.
+    /// The latest periodic status message (heartbeat) from each connected peer, formatted for display.
     statuses: BTreeMap<PeerIndex, String>,
     is_fast: bool,
     has_several_beacon_nodes: bool,
@@ -302,7 +303,7 @@ fn source_of(input: &Input) -> Option<BeaconNodeId> {
     }
 }
 
-/// Formats the input as a single line.
+/// Describes a duty engine input in one line, for the output of `phalanx replay`.
 fn shown(input: &Input) -> String {
     match input {
         Input::Tick => "timer tick".to_owned(),

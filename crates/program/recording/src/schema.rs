@@ -1,5 +1,6 @@
-//! The JSON schema of a recording: a header, then one line per input. Peer messages and values are stored as hex wire bytes, and blocks and
-//! aggregates as hex SSZ.
+//! The JSON schema of a recording, the file that `phalanx replay` reads. It has a header, then one line per input of the duty engine, such
+//! as a peer message or a beacon node response. Peer messages and the values proposed in consensus are stored as hex wire bytes, and blocks
+//! and aggregates as hex SSZ.
 //!
 //! These field names, and the Beacon API's, appear in existing recordings, so they do not follow renames in other crates. Every line that
 //! any release has written must stay readable: give new fields a default, and keep parsing removed ones.
@@ -43,8 +44,8 @@ pub(super) struct Header {
     pub(super) protocol: Protocol,
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) needs_full_blocks: bool,
-    /// The role of each beacon node, and the rules for how many must agree. Recordings from older releases omit this field, because those
-    /// releases simply used the first response from any beacon node.
+    /// The role of each beacon node (main, fallback or spare), and the rules for how many must agree on the source and target checkpoints.
+    /// Recordings from older releases omit this field, because those releases simply used the first response from any beacon node.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
@@ -130,12 +131,12 @@ pub(super) struct Cluster {
     pub(super) validators: Vec<(PublicKeyBytes, Address)>,
 }
 
-/// A line after the header: one input, and when it arrived.
+/// A line of a duty trace after the header: one input of the duty engine, and when it arrived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     /// When the input arrived, in nanoseconds since genesis.
     pub(super) at: i64,
-    /// The number of inputs that the recorder dropped before this one.
+    /// The number of duty engine inputs that were dropped, instead of recorded, since the previous line was written.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) lost: u64,
     pub(super) input: Line,
@@ -206,7 +207,7 @@ pub(crate) enum Line {
     },
     WallTime(i64),
     FetchFailed(DutyName),
-    /// The head slot that a healthy, synced beacon node reported in its sync status.
+    /// A beacon node reported that it is healthy and synced, with its head at this slot. Any other sync status is recorded as `SyncStatus`.
     HeadSlot(Slot),
     /// The sync status of a beacon node that is syncing or has no working execution client. A healthy beacon node's status is recorded as
     /// `HeadSlot` instead.
@@ -235,8 +236,8 @@ pub(crate) enum Line {
         duty: DutyName,
         block: Root,
         known: bool,
-        /// True if the beacon node has the block but has only imported it optimistically. `known` is then false. Older recordings lack this
-        /// field and `of_slot`.
+        /// True if the beacon node has the block but has only imported it optimistically. This variant's `known` field is then false. Older
+        /// recordings have neither this field nor the `of_slot` field below.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
         /// True if the beacon node knows `block`, and that block was proposed in the slot of this line's `duty`.
@@ -258,14 +259,15 @@ pub(crate) enum Line {
         assignments: Vec<(PublicKeyBytes, SubcommitteeIndex)>,
         accepted: bool,
     },
-    /// A consensus message in Charon's encoding, which embeds all values that the message refers to.
+    /// A consensus message in Charon's encoding, which embeds all the proposed values, such as blocks, that the message refers to.
     Consensus(Bytes),
-    /// A consensus message in Phalanx's own wire format. `values` holds the proposed values, such as blocks, that were attached to it.
+    /// A consensus message, such as a QBFT prepare, in Phalanx's own wire format. `values` holds the proposed values, such as blocks, that
+    /// were attached to it.
     ///
-    /// Used for the two kinds of message that Charon's encoding cannot represent:
+    /// Used only for messages that Charon's encoding cannot represent:
     ///
-    /// - one that refers to a value without attaching it;
-    /// - one whose block was blinded by a Phalanx node, rather than received blinded from a builder.
+    /// - The message refers to a value without attaching it.
+    /// - Its block is a full block from which a Phalanx node has removed the payload. This differs from a builder's blinded block.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -273,7 +275,7 @@ pub(crate) enum Line {
     },
     /// A peer's index and its status message. Each peer sends one every second, so the fields are unnamed to save space.
     Status(u8, Bytes),
-    /// A peer's index and its report on its beacon nodes.
+    /// A peer's index and its encoded report on its own beacon nodes, such as their clients, health and checkpoints.
     BeaconReport(u8, Bytes),
     /// The raw bytes of a peer's message in Phalanx's own (fast) protocol. Used for message types that no other `Line` variant covers.
     Message {
@@ -286,8 +288,8 @@ pub(crate) enum Line {
         /// An 8-byte hash of each partial signature, concatenated in validator key order. Hashes suffice for a replay, because the duty
         /// engine only compares signatures for equality. Present from recording format 3 on.
         ///
-        /// If present, the signatures in `set` are zeroed and its share index is always 1. All peers' sets are then identical, so they
-        /// compress well.
+        /// If the hashes are present, the `set` field (the encoded partial signatures) has placeholders: all-zero signatures, and share
+        /// index 1. That makes it identical for all peers, so it compresses well.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marks: Option<Bytes>,
     },
@@ -301,10 +303,10 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
-        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. It is half the measurement's round trip time.
+        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. It is half the measurement's round trip time. The
+        /// next field, `wall_ahead_ns`, is the offset of the local system time from the monotonic clock.
         ///
-        /// Older recordings lack this field and `wall_ahead_ns` (the offset of the local system time from the monotonic clock), so both are
-        /// read as 0. Their `ahead_ns` already allows for the margin.
+        /// Both default to 0 in older recordings, where `ahead_ns` was adjusted for the margin before it was recorded.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -379,7 +381,8 @@ pub(crate) struct Duties {
     pub(super) validators: Vec<(ValidatorIndex, PublicKeyBytes)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) payload_committee: Vec<(Slot, PublicKeyBytes, ValidatorIndex)>,
-    /// The duty kinds that the beacon node did not report, as numeric codes.
+    /// The kinds of duty, such as attester or proposer, for which the beacon node failed to return the epoch's assignments. Each is stored
+    /// as its `DutyKind` number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) unknown: Vec<u8>,
 }
@@ -464,7 +467,8 @@ enum QueryNames {
     },
 }
 
-/// The recorded form of a validator client's submission.
+/// Signed messages from the validator client, such as attestations or a block, in the form in which the duty trace stores them for `phalanx
+/// replay`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SubmissionLine {

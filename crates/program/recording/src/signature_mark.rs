@@ -1,7 +1,7 @@
-//! Replaces each partial signature in a recording with an 8-byte hash, called its *mark*.
+//! Replaces each partial signature with an 8-byte hash, called its *mark*, in the files recorded for `phalanx replay`.
 //!
-//! There are thousands of signatures a minute, and they cannot be compressed. The engine only compares them for equality. Whether they are
-//! valid is a separate input.
+//! There are thousands of signatures a minute, and they cannot be compressed. A hash is enough, because the replayed duty logic only
+//! compares signatures for equality. The results of verifying them are recorded separately.
 
 use duty::Submission;
 use eth::SignatureBytes;
@@ -15,8 +15,8 @@ pub(super) fn mark(signature: &SignatureBytes) -> [u8; MARK] {
     *hash.first_chunk().expect("a hash has 32 bytes")
 }
 
-/// Builds the placeholder that stands in for a signature when a duty trace is replayed. It consists of `mark`, the real signature's
-/// truncated hash, followed by zeros.
+/// Builds the placeholder that `phalanx replay` uses for a signature. Only `mark`, an 8-byte hash of the real signature, was recorded, so
+/// it is padded with zeros.
 pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     let mut bytes = [0; 96];
     bytes[..MARK].copy_from_slice(&mark);
@@ -24,10 +24,10 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
 }
 
 /// Replaces the signatures in the local validator client's attestations and sync committee messages with 8-byte hashes (marks). This saves
-/// space, because signatures do not compress.
+/// space in the files recorded for `phalanx replay`, because signatures do not compress.
 ///
-/// Selection proofs and RANDAO reveals stay whole. A later aggregate or block may embed one of them, and the two copies must still match in
-/// a replay.
+/// Selection proofs and RANDAO reveals stay whole. A later aggregate or block may embed one of them, and the embedded signature must still
+/// match the one that was recorded earlier.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

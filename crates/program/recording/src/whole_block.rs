@@ -20,8 +20,8 @@ pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     (kept, left_out.len())
 }
 
-/// Rebuilds a full block from `ssz`, its encoding after [`cut`] removed the blob proofs and blobs. Appends `blob_bytes` zero bytes in their
-/// place. `blinded`, the same block in blinded form, supplies the fork and preset.
+/// Rebuilds a recorded full block for `phalanx replay`. `ssz` is its encoding after [`cut`] removed the blob proofs and blobs. A replay
+/// never reads those, so `blob_bytes` zero bytes take their place. `blinded`, the same block in blinded form, supplies the fork and preset.
 pub(super) fn restore(blinded: &Proposal, mut ssz: Vec<u8>, blob_bytes: usize) -> Result<Proposal, String> {
     if blob_bytes > MOST_BLOB_BYTES {
         return Err(format!("it has a block with {blob_bytes} bytes of blobs"));

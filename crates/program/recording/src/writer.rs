@@ -1,4 +1,4 @@
-//! Writes the engine's inputs to rotating, compressed files.
+//! Writes the duty engine's inputs, such as peer messages and beacon node responses, to rotating, compressed files for `phalanx replay`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -48,8 +48,9 @@ const WINDOW_LOG: u32 = 22;
 
 /// The size in bytes from which a recorded line counts as large, as when it holds a block with blobs or many transactions.
 ///
-/// A few large lines fill zstd's compression window, which takes up memory only as it fills. A small cluster's usual lines need hours for
-/// that. So once a slot has passed without another large line, the writer starts a new zstd frame to free the memory.
+/// zstd's memory use grows with the data written to the current frame, up to its window size. A few large lines reach that maximum, whereas
+/// a small cluster's usual lines take hours. So the writer frees the memory by starting a new frame, once a slot has passed since the last
+/// large line.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -66,7 +67,8 @@ pub struct RecorderConfig {
     pub takes_builders: bool,
     /// The minimum builder bid, in Gwei.
     pub min_bid_gwei: u64,
-    /// Whether the engine signs without first confirming with its peers that its slashing protection database is up to date.
+    /// If true, the node trusts that its slashing protection database is up to date. If false, it confirms this with its peers before it
+    /// signs.
     pub trusts_ledger: bool,
     /// The length of the engine's doppelganger check in epochs, or zero for none.
     pub doppelganger_epochs: u64,
@@ -81,9 +83,9 @@ pub struct RecorderConfig {
     pub began: Time,
     /// The chain's configuration.
     pub spec: Arc<Spec>,
-    /// The cluster lock.
+    /// The cluster lock, which lists the cluster's validators and the public keys of their key shares.
     pub lock: Arc<cluster::Lock>,
-    /// The nodes' public keys, by operator.
+    /// The identity public key of each operator's node, in the order of the operators in the cluster lock.
     pub peers: Vec<cluster::NodePublicKey>,
 }
 
@@ -101,7 +103,8 @@ enum Message {
         at: Time,
         next_job: u64,
         input: InputCopy,
-        /// This input's share of the limit on queued bytes from its source, such as a peer. Released once the input is written.
+        /// The semaphore permits for this input's size in bytes. They count against the queue limit of its source, such as a peer, until
+        /// the input is written.
         waiting: OwnedSemaphorePermit,
     },
     /// Flush the compressor's buffer, so that everything recorded so far reaches the current recording file.
@@ -133,7 +136,8 @@ impl Recorder {
         Some(Recorder { sender, quotas, lost })
     }
 
-    /// Records an input before the engine sees it. `from` is the peer that sent it, if one did.
+    /// Records an input, such as a peer message, before the duty engine handles it. `from` is the peer that sent it, if one did. `next_job`
+    /// is the ID that the duty engine will give its next background job.
     pub fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
         let waiting = self.quotas.take(from, size_of_copy(input), at);
         let message =
@@ -178,11 +182,11 @@ fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
 }
 
 impl Open {
-    /// Writes a line. If a slot has passed since the last line of at least `LARGE_LINE` bytes, first starts a new zstd frame to free the
-    /// compression window's memory.
+    /// Writes a line. If at least one slot has passed since the last line of `LARGE_LINE` bytes or more, first starts a new zstd frame to
+    /// free the compression window's memory.
     ///
-    /// Such a large line holds a block. After a slot no peer will send that block again, so keeping it in the window would not help
-    /// compression.
+    /// Such a large line holds a block. Keeping it in the window helps only while peers may send copies of that block, which they no longer
+    /// do a slot later.
     fn write(&mut self, line: &str, at: Time, slot_ns: i64) -> io::Result<()> {
         if self.large_line_at.take_if(|large| at.0 - large.0 >= slot_ns).is_some() {
             self.output.do_finish()?;
@@ -390,7 +394,8 @@ impl Writer {
     }
 }
 
-/// Receives the next message. If the channel was empty, waits for `GATHERING` after one arrives, so that more can batch up.
+/// Receives the next message. If the channel was empty, blocks until one arrives and then sleeps for the duration `GATHERING`, so that the
+/// writer thread handles further messages in one batch.
 fn next(messages: &mut mpsc::Receiver<Message>) -> Option<Message> {
     messages.try_recv().ok().or_else(|| messages.blocking_recv().inspect(|_| std::thread::sleep(GATHERING)))
 }
@@ -414,7 +419,8 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Returns an input with partial signatures for 2,000 validators. It uses about 1 MiB of its sender's quota in the recorder's queue.
+    /// Returns a peer message with partial signatures for 2,000 validators. It counts as about 1 MiB against the per-peer limit on bytes
+    /// that wait to be written to disk.
     pub(crate) fn large_input() -> Input {
         let partial = |number: u16| {
             let mut key = [0; 48];

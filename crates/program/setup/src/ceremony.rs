@@ -98,7 +98,8 @@ pub struct Options {
     /// Access to the slashing protection database of this node's old key shares. The ceremony records there the last epoch in which the old
     /// shares may sign, so that old and new shares never overlap.
     pub ledger: Option<LedgerControl>,
-    /// A running cluster's fee recipient overrides, which are carried over to the output directory.
+    /// Where a running cluster's node stores fee recipient changes made since its cluster lock was created. The key ceremony writes these
+    /// changes next to the new cluster lock, so that they still apply.
     pub fee_files: Option<FeeFiles>,
     /// The number of slots per epoch. Needed because new key shares take effect at an epoch boundary.
     pub slots_per_epoch: u64,
@@ -106,7 +107,7 @@ pub struct Options {
     pub timeout: Duration,
 }
 
-/// Settings for running a ceremony over the existing connections of a running cluster.
+/// Settings for running a key ceremony over a subprotocol: a side channel on the existing P2P connections of a running cluster.
 pub struct InSubprotocol {
     /// The named channel that carries the key ceremony's messages, multiplexed over the cluster's existing connections. Its name comes from
     /// [`subprotocol_name`].
@@ -123,8 +124,8 @@ pub fn subprotocol_name(suggestion: reconfiguration::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
 
-/// Derives the network from the chain's genesis, so that all operators in a cluster change get the same one without setting flags. For an
-/// unknown chain, the chain ID and the exit fork version are placeholders, because a change does not use them.
+/// Derives the network from the chain's genesis, so that all operators get the same one without setting flags when they change an existing
+/// cluster. For an unknown chain, `chain_id` and `capella_fork_version` get dummy values, because such a change does not use them.
 pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -> cluster::Network {
     cluster::Network::from_fork_version(genesis_fork_version).unwrap_or(cluster::Network {
         name: "custom".into(),
@@ -157,7 +158,8 @@ pub enum Progress {
         /// The reason, as given by the peer or determined by this node.
         why: String,
     },
-    /// This node was stopped after it stored its key shares. Other operators may still need it to be online.
+    /// This node was stopped after it stored its key shares. Operators that have not received its final message may still need it to be
+    /// online to finish the key ceremony.
     LeftEarly,
     /// The files that this key ceremony writes may lack the cluster's latest fee recipient changes, so earlier fee recipients could apply
     /// again. The text gives the cause and the fix.
@@ -188,7 +190,8 @@ pub async fn run(
     take_part(options, None, CancellationToken::new(), report, stop).await
 }
 
-/// Runs a ceremony like [`run`], but over the connections of a running cluster.
+/// Takes part in a key ceremony over the existing connections of a running cluster. Like [`run`], returns the new cluster lock, or `None`
+/// if this operator is leaving the cluster.
 ///
 /// # Errors
 /// The same as [`run`].
@@ -268,7 +271,8 @@ async fn take_part(
     ended
 }
 
-/// Deletes the journal if its ceremony is still waiting for operators to connect, and so has created no key material. Otherwise keeps it.
+/// Deletes the key ceremony's journal (its write-ahead log) if the ceremony is still waiting for operators to connect, and so has created
+/// no key material. Otherwise keeps it.
 ///
 /// # Errors
 /// The journal cannot be read or deleted.
@@ -282,10 +286,13 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
     if ceremony.waiting().stage == Stage::Gathering { ceremony.delete_journal() } else { Ok(()) }
 }
 
-/// Fails if the slashing protection database cannot be reached, or if an earlier cluster change has already set an expiry for the current
-/// key shares. Without this early check, the key ceremony would find out only after all operators have connected.
+/// Fails if the slashing protection database cannot be reached, or if an earlier cluster change has already set the current key shares to
+/// expire. Without this early check, the key ceremony would find out only after all operators have connected.
 ///
-/// A ceremony that replaces the key shares skips the check if it sets no expiry itself, or if it is resuming and may have set one already.
+/// A resharing skips the check in two cases:
+///
+/// - It does not set the old shares to expire, because an operator might run Charon.
+/// - It is resuming after an interruption, so an existing expiry may be its own.
 async fn require_ledger(options: &Options) -> Result<(), Error> {
     let Some(ledger) = &options.ledger else { return Ok(()) };
     let plan = &options.plan;

@@ -39,7 +39,8 @@ pub struct Config {
     pub overrides_file: PathBuf,
     /// Beacon nodes, in order of preference.
     pub beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes to use when the primary ones fail. They are not trusted for the chain's constants and forks.
+    /// Beacon nodes to use when the primary ones fail. A running node takes the chain's constants and fork schedule from the primary ones,
+    /// never from these.
     pub fallback_beacon_node_endpoints: Vec<Url>,
     /// Rate-limited beacon nodes, used only when no other one is healthy.
     pub spare_beacon_node_endpoints: Vec<Url>,
@@ -73,7 +74,7 @@ pub struct Config {
     pub peer_names: Vec<String>,
     /// Whether the node would be sandboxed if it started with these settings.
     pub confinement: Confinement,
-    /// This machine's uplink in Mbit/s. Nodes have no protocol to measure it.
+    /// This machine's upload bandwidth in Mbit/s, if the operator specified it. The check cannot measure it.
     pub uplink_mbit: Option<u32>,
 }
 

@@ -13,7 +13,7 @@ pub enum Error {
     Setting {
         /// The command-line flag whose value is invalid.
         flag: &'static str,
-        /// What is wrong.
+        /// Why the flag's value is invalid.
         why: Explanation,
     },
     /// A request to the beacon nodes failed.
@@ -25,22 +25,23 @@ pub enum Error {
         /// Why the request to the validator client's keymanager API, to list keys or import keystores, failed.
         why: String,
     },
-    /// This node cannot take part in a ceremony.
+    /// A local problem, such as a corrupt file, prevents this node from taking part in a key ceremony.
     Ceremony {
         /// The cause, and what to do.
         why: Explanation,
     },
-    /// A ceremony failed before any operator could get keys.
+    /// A key ceremony failed before any operator could complete it, so nobody has new key shares.
     CeremonyFailed {
         /// The peers at fault, and the cause.
         why: String,
     },
-    /// The key ceremony failed on this node, but other operators may already have completed it and stored their new key shares.
+    /// The key ceremony failed on this node, but other operators may already have completed it and stored their new key shares. If so, this
+    /// node must finish with their cluster lock (`--finished-lock-file`) instead of starting over.
     CeremonyUnsettled {
         /// A message that says why the ceremony failed, and which peers are at fault.
         why: String,
-        /// The path of the key ceremony's journal, this node's write-ahead log. It must be kept, because this node's new key shares can
-        /// only be recovered from it.
+        /// The path of the key ceremony's journal, this node's write-ahead log. It must be kept: other operators may have completed the
+        /// ceremony, and this node's new key shares exist nowhere else.
         journal: PathBuf,
     },
     /// The operators could not agree on a new cluster.

@@ -87,13 +87,13 @@ pub enum BuilderKeys {
     NotServed,
     /// It is unknown whether the keys belong to registered builders, because the beacon nodes timed out or returned unusable responses.
     Unknown,
-    /// The keys that belong to registered builders which have not exited.
+    /// Those of the cluster's configured builder keys that are registered on the beacon chain and have not exited.
     Registered(BTreeSet<PublicKeyBytes>),
 }
 
 impl BuilderKeys {
-    /// Returns true if slot `now` is at least `FIRST_BLOCK_SLOTS` past the Gloas fork. Until then the head may still be a pre-Gloas block,
-    /// whose state has no builders to look up.
+    /// Returns true if builder keys can be looked up on the beacon chain in slot `now`. That is from `FIRST_BLOCK_SLOTS` slots after the
+    /// Gloas fork. Until then the head may still be a pre-Gloas block, whose state has no builder registry.
     pub fn can_be_known(spec: &Spec, now: Slot) -> bool {
         let earlier = spec.epoch_of(Slot(now.0.saturating_sub(FIRST_BLOCK_SLOTS)));
         first_epoch(spec).is_some_and(|first| first <= earlier)

@@ -54,7 +54,7 @@ pub struct Connection {
     pub external: Vec<String>,
     /// This machine's public IP address, if known.
     pub public_ip: Option<Ipv4Addr>,
-    /// The result of the port mapping request to the router.
+    /// The result of asking the router to forward this node's P2P port.
     pub mapping: net::Mapping,
     /// Receives updates to `mapping`, for example if the router forwards this node's port only after setup has started.
     pub later_mapping: Option<tokio::sync::watch::Receiver<net::Mapping>>,
@@ -76,9 +76,11 @@ pub struct AgreedDefinition {
     /// The P2P relays through which to reach the other nodes: those configured on this node, and those of the operator who created the
     /// cluster.
     pub relays: Vec<RelaySource>,
-    /// The temporary public key of each operator's invitation. A node connects with it only to join, and then switches to its own key. All
-    /// have joined by now, so a connection with one of these keys means that someone else has a copy of the invitation. Empty except on the
-    /// node that issued the invitations.
+    /// The temporary public key in each operator's invitation, kept to detect a leaked invitation. Empty except on the node that issued the
+    /// invitations.
+    ///
+    /// An invited node uses that key only until the cluster definition is agreed, and then switches to its own. So any later connection
+    /// with it means that someone else has a copy of the invitation.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
 }
 
@@ -87,7 +89,7 @@ pub struct AgreedDefinition {
 pub enum Progress {
     /// The invitations that the creator must send to the other operators.
     Invitations(BTreeMap<PeerIndex, Invitation>),
-    /// The cluster parameters that the creator proposes.
+    /// The new cluster's parameters, such as its size and threshold, as proposed by the operator who is creating it.
     Params(ClusterParams),
     /// These operators have not joined yet.
     Missing(Vec<OperatorName>),
@@ -95,11 +97,11 @@ pub enum Progress {
     Unconfirmed(Vec<OperatorName>),
     /// The deadline for the other operators to join and confirm, in Unix seconds.
     Until(u64),
-    /// Advice on what to do if the others cannot reach the creator's node.
+    /// Advice on what to do if the invited operators cannot reach the node that is creating the cluster.
     Advice(String),
     /// The creator's node is not responding.
     NoResponse(String),
-    /// Setup was aborted for all operators, and the others are being notified.
+    /// Cluster setup was aborted for all operators, and this node is notifying the other nodes. The string gives the reason.
     Ended(String),
 }
 
@@ -140,7 +142,8 @@ fn definition(params: &ClusterParams, members: &[Member]) -> Result<Definition, 
     params.definition(&enrs).map_err(|why| failed(format!("cannot create a cluster from these nodes: {why}")))
 }
 
-/// Returns the other nodes' addresses. They are filtered again here, because the creator's node may have kept unusable ones.
+/// Returns the other nodes' addresses, leaving out any that are not dialable or not safe to put in a configuration file. `members` comes
+/// from the node that creates the cluster, which may not have removed them.
 fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     let others = (0..=u8::MAX).map(PeerIndex).zip(members).filter(|(peer, _)| *peer != me);
     let addresses = |(peer, member): (PeerIndex, &Member)| {

@@ -20,7 +20,7 @@ const BATCH: usize = 4;
 /// The size limit of a response. The limit is large because a validator client may list thousands of keys.
 const MAX_BYTES: usize = 32 << 20;
 
-/// A validator client that accepts keystores.
+/// The URL and credentials of a validator client's keymanager API, through which keystores are imported.
 #[derive(Clone)]
 pub struct KeyManager {
     /// The URL of the client's keymanager API.

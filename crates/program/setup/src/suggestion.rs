@@ -176,7 +176,8 @@ pub fn cost_of_trust(builder: &Builder) -> Option<String> {
     ))
 }
 
-/// Describes who leaves and who joins, and the effect on the threshold. `after` is the definition of the new lock.
+/// Describes which operators leave and join in the suggested cluster change `content`, and the effect on the signing threshold. `lock` is
+/// the current cluster lock, and `after` is the cluster definition after the change.
 pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
     let before = &lock.definition;
     let mut lines = Vec::new();
@@ -255,7 +256,11 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     ))
 }
 
-/// Returns a warning for each operator or group that could reconstruct the validators' full keys after the operators change.
+/// Returns a warning for each way in which a change of the cluster's operators exposes the validators' full private keys:
+///
+/// - The signing threshold drops to 1, so a single key share is the full key.
+/// - Departing operators hold enough old key shares to meet the old threshold. If the threshold rises from 1, this applies to all previous
+///   operators.
 pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     let old = before.nodes().unwrap_or_default();
     let new = after.nodes().unwrap_or_default();

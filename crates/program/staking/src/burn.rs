@@ -17,7 +17,7 @@ use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONT
 /// Whether an address receives a validator's withdrawals or its block fees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Money {
-    /// The address receives the stake, so it is a withdrawal address.
+    /// Marks an address as a withdrawal address, which receives the validator's stake.
     Stake,
     /// The address receives block fees, so it is a fee recipient.
     Fees,
@@ -34,10 +34,11 @@ impl Explain for Burned {
     }
 }
 
-/// Returns a warning for each of these addresses that burns funds on the chain with this genesis fork version.
+/// Checks `payments` for burn addresses, from which funds can never be recovered. `chain` is the network's genesis fork version. On
+/// networks other than mainnet, returns a warning for each burn address.
 ///
 /// # Errors
-/// An address burns funds, and the chain is mainnet.
+/// On mainnet, a burn address is an error instead of a warning.
 pub fn check(
     chain: Version,
     payments: impl IntoIterator<Item = (Money, Address)>,
@@ -103,7 +104,8 @@ pub fn cluster_warnings(definition: &Definition) -> Vec<String> {
     validator_warnings(definition.fork_version, addresses(definition))
 }
 
-/// Returns the withdrawal addresses and fee recipients of all validators in a cluster.
+/// Returns the withdrawal addresses and fee recipients of all validators in a cluster, tagged `Money::Stake` and `Money::Fees`
+/// respectively.
 pub fn of_cluster(definition: &Definition) -> Vec<(Money, Address)> {
     of_validators(addresses(definition))
 }

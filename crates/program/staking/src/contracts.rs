@@ -8,7 +8,7 @@ pub(crate) const DEPOSIT_CONTRACT: Address = address("00000000219ab540356cBB839C
 /// `WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS` of EIP-7002.
 pub(crate) const WITHDRAWAL_CONTRACT: Address = address("00000961Ef480Eb55e80D19ad83579A64c007002");
 
-/// `CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS` of EIP-7251.
+/// The system contract that accepts validator consolidation requests (`CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS` in EIP-7251).
 pub(crate) const CONSOLIDATION_CONTRACT: Address = address("0000BBdDc7CE488642fb579F8B00f3a590007251");
 
 const fn address(hex: &str) -> Address {

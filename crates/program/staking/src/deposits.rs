@@ -1,5 +1,5 @@
-//! Gathers what `cluster::funding` needs for its advice: the states of the cluster's nodes, and what each beacon node
-//! reports about the validators and their deposits.
+//! Gathers the data from which `cluster::funding` decides whether it is safe to deposit for the validators: the states of the cluster's
+//! nodes, and what each beacon node reports about the validators and their deposits.
 
 use std::num::NonZeroU64;
 
@@ -67,18 +67,19 @@ impl ClusterView {
         self.peers.iter().enumerate().map(state).collect()
     }
 
-    /// Returns true if the node at operator index `position` is failing, according to the node that supplied this view of the cluster.
+    /// Returns true if the node that we queried for the cluster's status has diagnosed the node of operator `position` as failing.
     ///
-    /// Check this in addition to a node's own report of its health, which may be a minute old, and which Charon does not send.
+    /// Each node also reports its own health, but do not rely on that alone. The report may be a minute old, and nodes that run Charon send
+    /// none.
     fn has_failed(&self, position: usize) -> bool {
         use status::NodeState::{BeaconNodeFailing, NotSigning, Silent, Unable};
         matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
-    /// Returns the operators whose nodes have not yet switched to the cluster lock in this view, or `None` if there are none.
+    /// Returns the operators whose nodes still have to restart to load the cluster's new lock, or `None` if there are none.
     ///
-    /// Switching needs a restart, so the nodes take turns, one per epoch. The second value is the Unix time, in seconds, at which the last
-    /// of these nodes gets its next turn.
+    /// The nodes take turns to restart, one per epoch, so that the others keep signing. The second value is the Unix time, in seconds, by
+    /// which all these nodes will have reached their turn.
     pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
         let positions =
             (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);
@@ -89,8 +90,12 @@ impl ClusterView {
         Some((positions.map(OperatorName::at).collect(), self.genesis_time.saturating_add(ms / 1_000)))
     }
 
-    /// Returns the operators whose reported backup status for this lock's key shares equals `reported`. `Some(false)` selects nodes that
-    /// report no backup, and `None` selects nodes that report nothing.
+    /// Returns operators by whether their node reports a backup of its key shares for the cluster lock `lock`. `reported` selects the
+    /// nodes:
+    ///
+    /// - `Some(true)`: those that report a backup.
+    /// - `Some(false)`: those that report having none.
+    /// - `None`: those that report neither, or are not known to run `lock`.
     pub fn with_backup(&self, lock: &Lock, reported: Option<bool>) -> Vec<OperatorName> {
         let fits = |(_, peer): &(usize, &Peer)| {
             let has_backup = if peer.lock_hash == Some(lock.lock_hash) { peer.has_backup } else { None };

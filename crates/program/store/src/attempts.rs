@@ -18,8 +18,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The maximum number of slots in `dismissed-failures.json`, which lists the slots whose failures the operator has acknowledged. Older
-/// slots can be dropped, because the node also records each acknowledgement in `attempts.json`.
+/// The maximum number of slots in `dismissed-failures.json`, where `phalanx status --dismiss` lists the slots whose failures should no
+/// longer be reported. Older slots can be dropped, because the node copies each dismissal to its own file, `attempts.json`.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.

@@ -63,7 +63,8 @@ pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
     data.node_state().is_restored() && !is_same_lock
 }
 
-/// Whether the file `file_name` contains `lock_hash`. Returns `None` if the file cannot be read.
+/// Whether `lock_hash` is among the whitespace-separated cluster lock hashes in the data directory's file `file_name`. Returns `None` if
+/// the file cannot be read.
 fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Option<bool> {
     let content = cluster_files::read("note", &data.path(file_name), "", 1_024).ok()?;
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
@@ -81,7 +82,8 @@ pub fn mark_restored(data: &DataDirectory) -> Result<(), Error> {
     directory::replace_file(&data.path(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
 }
 
-/// Deletes two files: the marker of a restored node, and the operator's confirmation of the restored key shares.
+/// Deletes the file which marks that the node was restored from a backup. Also deletes the file in which the operator confirmed that the
+/// cluster has not reshared its keys since that backup.
 ///
 /// Errors are ignored. A leftover marker only makes the next start more cautious, and a leftover confirmation expires after a day.
 pub fn remove_restored_marker(data: &DataDirectory) {

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The size limit for the list of slashed validators, and for the list of acknowledged slashings. It is enough for more than a million
-/// validators.
+/// The size limit for each of two files: the list of slashed validators, and the list of those whose slashing the operator has acknowledged
+/// so that signing can resume. It is enough for more than a million validators.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The permissions of the two files that list slashed validators and acknowledged slashings. They are world-readable, because the node and
@@ -40,8 +40,8 @@ pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     })
 }
 
-/// Reads the validator indices in one of two files: the slashed validators, or those whose slashing the operator has acknowledged. A
-/// missing file counts as an empty list.
+/// Reads a list of validator indices from `path`. The file lists either the slashed validators, or those whose slashing the operator has
+/// acknowledged so that signing can resume. A missing file counts as an empty list.
 fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     const WHAT: &str = "list of slashed validators";
     if !ledger_setup::exists(path)? {

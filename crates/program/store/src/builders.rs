@@ -34,7 +34,8 @@ pub fn read_learned_setting(data: &DataDirectory) -> bool {
     serde_json::from_slice(&json.unwrap_or_default()).unwrap_or(false)
 }
 
-/// Stores whether the cluster accepts builder blocks, as learned from the peers.
+/// Stores whether the cluster accepts blocks from builders. A node without its own `--builder-api` setting learns this from its peers, and
+/// stores it so that it survives a restart.
 ///
 /// # Errors
 /// The file cannot be written.

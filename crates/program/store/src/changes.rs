@@ -26,8 +26,8 @@ const CONSENT: &str = "consent.json";
 /// The name suffix of the marker file which shows that this node has applied a suggested cluster change, such as a new fee recipient.
 const DONE: &str = "done.json";
 
-/// The name suffix of the marker file for a suggested cluster change that can no longer take effect. Release 0.6.0 does not know this
-/// suffix: it tries to parse the file as a signed message, and skips it.
+/// The name suffix of the marker file for a suggested cluster change that was superseded, for example by a newer fee recipient change. The
+/// file is harmless after a downgrade to Phalanx 0.6.0, which does not know this suffix and skips the file as unparsable.
 const OVERTAKEN: &str = "overtaken.json";
 
 /// The suggested cluster changes and the operators' signed messages about them, both in memory and on disk.
@@ -38,8 +38,11 @@ pub struct StoredPool {
     directory: PathBuf,
     /// The names of the files whose content the pool has accepted or permanently rejected. These files are not read again.
     handled_files: BTreeSet<String>,
-    /// The suggested cluster changes that count as declined by this operator, although the file with the signed decline is corrupt. Intact
-    /// declines are tracked in `pool` instead.
+    /// The suggested cluster changes for which this operator's decline file exists but is corrupt. Intact declines are tracked in `pool`
+    /// instead.
+    ///
+    /// The file name identifies the change and the operator, so the change still counts as declined. The node cannot count on getting an
+    /// intact copy from its peers.
     declined: BTreeSet<Id>,
 }
 
@@ -81,8 +84,9 @@ impl StoredPool {
         &self.directory
     }
 
-    /// Loads the files that other processes have written since the last call. Returns whether any new file was handled. A file that has to
-    /// be retried later does not count.
+    /// Loads the files that other processes, such as CLI commands, have added to the directory of suggested cluster changes since the last
+    /// call. Returns whether any new file was accepted or permanently rejected. A file that cannot be used yet does not count, and is read
+    /// again by the next call.
     ///
     /// # Errors
     /// The directory or one of its files cannot be read. The readable files are loaded anyway.
@@ -128,11 +132,11 @@ impl StoredPool {
         read_result
     }
 
-    /// Withdraws this operator's approval of a suggested cluster change if the file that records their decision to decline it is corrupt.
-    /// `name` is the file's name, and `content` is its signed message, if readable. Does nothing for an intact file, or for any other kind
-    /// of file.
+    /// Treats a suggested cluster change as declined if the file with this operator's signed decline is corrupt. Any earlier approval by
+    /// this operator is then ignored. The node cannot count on getting an intact copy of the file from its peers.
     ///
-    /// The name alone is enough to count as a decline, because peers may not have an intact copy to send back.
+    /// `name` is the file's name, which identifies the change and the operator. `content` is its signed message, if readable. Does nothing
+    /// for an intact file, or for any other kind of file.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
@@ -155,8 +159,8 @@ impl StoredPool {
             && self.declined.contains(&message.id())
     }
 
-    /// Updates `self.pool` from the marker files in `file_names`. A marker shows that the operator has approved a suggested cluster change,
-    /// or that the node has executed or closed one.
+    /// Updates the in-memory state of the suggested cluster changes (`self.pool`) from the marker files among `file_names`. A marker's name
+    /// shows that the operator has approved a change, that the node has applied it, or that it was superseded.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
@@ -322,8 +326,8 @@ impl StoredPool {
         }
     }
 
-    /// Whether the file of the cluster change `id`, which an operator suggested, has been read but the change was permanently rejected.
-    /// Such a change is missing from `self.pool`, the in-memory set of suggested changes, and its file is not read again.
+    /// Whether the suggested cluster change `id` was permanently rejected when it was loaded from disk. Its file is then not read again,
+    /// and the change never appears in `self.pool`.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.
@@ -375,8 +379,8 @@ impl StoredPool {
     }
 }
 
-/// Whether this file of a suggested change is too old to be needed. A suggestion is open for at most `LIFETIME_S`, and is then kept for
-/// `AFTER_EXPIRY_S`.
+/// Whether the file at `path`, which belongs to a suggested cluster change such as a new fee recipient, is old enough to delete. A change
+/// is open for approval for at most `LIFETIME_S`, and its files are then kept for `AFTER_EXPIRY_S`.
 fn exceeds_max_age(path: &Path, now: u64) -> bool {
     let Ok(modified) = path.metadata().and_then(|file| file.modified()) else { return false };
     let Ok(unix_time) = modified.duration_since(std::time::UNIX_EPOCH) else { return false };

@@ -28,8 +28,8 @@ pub fn next_tick(period: Duration) -> tokio::time::Sleep {
 #[derive(Clone, Debug)]
 pub struct Clock {
     origin: Instant,
-    /// The time since genesis, in nanoseconds, at the instant when this clock was created (`self.origin`). Corrections to the clock adjust
-    /// this value.
+    /// The nanoseconds to add to the time elapsed since `self.origin` to get the time since genesis. Corrections to the clock adjust this
+    /// offset.
     offset_ns: Arc<AtomicI64>,
     genesis_ns: i128,
 }
@@ -79,7 +79,8 @@ impl Clock {
         drift
     }
 
-    /// Moves the clock forward by `by_ns` in one step, but never beyond wall time.
+    /// Moves this clock forward by `by_ns` in one step, but never beyond wall time. This clock runs on a monotonic timer, so it falls
+    /// behind if the system time jumps forward.
     pub fn catch_up(&self, by_ns: i64) {
         let capped_ns = by_ns.min(self.behind_ns());
         // Ignore a negative step.
@@ -87,7 +88,7 @@ impl Clock {
         self.offset_ns.fetch_add(step_ns, Ordering::Relaxed);
     }
 
-    /// Returns how far this clock is behind wall time, in nanoseconds. The result is negative if this clock is ahead.
+    /// Returns how far this monotonic `Clock` is behind the system's wall time, in nanoseconds. The result is negative if it is ahead.
     pub fn behind_ns(&self) -> i64 {
         self.wall_ns_since_genesis().saturating_sub(self.now().0)
     }

@@ -36,7 +36,8 @@ pub struct MembershipConfig {
     pub data: DataDirectory,
     /// The node's secp256k1 key.
     pub private_key_file: PathBuf,
-    /// Whether the wallets' signatures in the lock were verified already.
+    /// Whether the caller has already verified the signatures that the operators' and the creator's Ethereum wallets made on the cluster
+    /// definition in the lock. If so, that check is skipped.
     pub wallets_verified: bool,
     /// Whether to accept a lock whose hashes and signatures do not verify.
     pub no_verify: bool,
@@ -44,8 +45,8 @@ pub struct MembershipConfig {
 
 /// This node's membership in its cluster: the cluster lock, the node's key, and its position among the operators.
 pub struct Membership {
-    /// The cluster lock. It has been verified, unless the operator turned the checks off. The builder registrations in the lock are an
-    /// exception: `registrations` verifies them later.
+    /// The cluster lock. It has been verified, unless the operator turned the checks off. Its builder registrations are an exception:
+    /// `Membership::registrations` verifies them later.
     pub lock: Arc<Lock>,
     /// The secp256k1 private key that identifies this node to its peers. It is not a validator key.
     pub key: NodeKey,
@@ -99,7 +100,7 @@ impl Membership {
         })
     }
 
-    /// Returns the public keys of all validators.
+    /// Returns the table of each validator's public key and the public keys of its key shares.
     pub fn key_table(&self) -> Arc<KeyTable> {
         Arc::clone(&self.keys)
     }
@@ -156,8 +157,9 @@ pub(crate) fn verify_ahead(
     own_share(next, &key, &config_of_next_lock).map(drop)
 }
 
-/// Refuses a lock whose threshold is below the quorum or above the number of operators. Also refuses a lock with more than 255 operators.
-/// This check runs even if the operator skips the other checks of the lock.
+/// Rejects a cluster lock whose signing threshold is below the BFT consensus quorum, because two sets of nodes could then sign conflicting
+/// messages. Also rejects a threshold above the number of operators, and more than 255 operators. This check runs even if the operator
+/// skips the other checks of the lock.
 fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     let threshold = lock.definition.threshold as usize;
     let operators = lock.definition.operators.len();

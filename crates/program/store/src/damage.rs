@@ -1,4 +1,5 @@
-//! Finds damaged files, so that checks and backups can report them. A starting node would ignore most of them.
+//! Finds corrupt or unreadable files in a node's data directory, so that checks and backups can report them. Most such files do not prevent
+//! the node from starting, so the damage could otherwise go unnoticed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -52,7 +53,8 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
 
 /// Whether the file at `path` can be read and parsed.
 ///
-/// With `Shape::Directory`, `path` is one file in that directory, and must hold a signed exit. With `Shape::File`, any JSON is accepted.
+/// `shape` describes the data directory entry that is being checked. With `Shape::File`, any JSON is accepted. With `Shape::Directory`,
+/// `path` is a file inside that entry and must hold a signed exit, because only directories of exits are checked.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {

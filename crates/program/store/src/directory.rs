@@ -36,11 +36,11 @@ pub struct WriteOptions<'a> {
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
 }
 
-/// Writes `node0`, `node1`, … into a directory that must be missing or empty.
+/// Writes a data directory for each node of a new cluster, named `node0`, `node1`, …, into `directory`, which must be missing or empty.
 ///
 /// # Errors
-/// The directory is not empty or cannot be created, or the files cannot be written. Returns [`Error::Leftover`] if a killed run left a
-/// draft, and [`Error::Stopped`] if the caller stopped the writing.
+/// The directory is not empty or cannot be created, or the files cannot be written. Returns [`Error::Leftover`] if a killed run left its
+/// temporary directory behind, and [`Error::Stopped`] if the caller stopped the writing.
 pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<(), Error> {
     publish(directory, Leftover::Refuse, |draft| write_nodes(draft, cluster, writing))
 }
@@ -55,7 +55,7 @@ pub struct NodeFiles<'a> {
     pub network: &'a Network,
     /// The node's key.
     pub key: &'a NodeKey,
-    /// The node's shares, in the lock's order.
+    /// The node's key shares, one per validator, in the order in which the cluster lock lists the validators.
     pub shares: &'a NodeShares,
     /// The validators' EIP-3076 signing history, which the node imports at its first start. If `None`, the node does not start until the
     /// operator imports one.
@@ -78,8 +78,8 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// The return value with which a closure passed to `publish` reports that it has written all files. `publish` then moves the temporary
-/// (draft) directory into place.
+/// A name for the `true` in `Ok(true)`, which the closure passed to `publish` returns once it has written all files. `publish` then moves
+/// the temporary (draft) directory into place. `false` would abort instead.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.

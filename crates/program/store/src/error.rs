@@ -24,7 +24,7 @@ pub enum Error {
     Fetch {
         /// The address, without secrets.
         url: String,
-        /// The cause.
+        /// Why the download failed.
         why: String,
     },
     /// A file cannot be written.
@@ -36,7 +36,7 @@ pub enum Error {
     },
     /// A directory must be empty and is not.
     NotEmpty {
-        /// The directory.
+        /// The directory that was expected to be empty.
         path: PathBuf,
     },
     /// A file has invalid content.
@@ -84,7 +84,7 @@ pub enum Error {
     },
     /// There is no slashing protection database, and no `signing-history.json` (EIP-3076) from which to create one.
     NoLedger {
-        /// The path at which the ledger was expected.
+        /// The path at which the slashing protection database was expected.
         path: PathBuf,
     },
     /// The signing history of a validator is unknown.
@@ -101,7 +101,7 @@ pub enum Error {
     Unmarkable {
         /// The path of the slashing protection database into which the signing history would be imported.
         path: PathBuf,
-        /// The path of the file with the signing history.
+        /// The path of the EIP-3076 file that declares the validators' signing history and cannot be renamed.
         declaration: PathBuf,
         /// Why the file cannot be renamed to mark it as imported.
         cause: io::Error,
@@ -110,7 +110,7 @@ pub enum Error {
     Marking {
         /// The path of the EIP-3076 signing history file that was imported, but could not be renamed afterwards.
         path: PathBuf,
-        /// The system's error.
+        /// The I/O error from renaming the signing history file to mark it as imported.
         cause: io::Error,
     },
     /// The path is a broken symbolic link or an invalid name, so no directory can be created there.
@@ -138,15 +138,15 @@ pub enum Error {
         /// The slashing protection database's error: a storage failure, or why it rejected the input.
         cause: slashing::Error,
     },
-    /// The slashing ledger cannot be read through the running node that uses it.
+    /// A running node has the slashing protection database locked, and the request to that node for the database's contents failed.
     LedgerRead {
-        /// The path of the ledger.
+        /// The path of the slashing protection database.
         ledger: PathBuf,
         /// The cause, and what to do.
         why: Explanation,
     },
-    /// A key ceremony cannot use the slashing protection database. It needs the database to record the last epoch in which the key shares
-    /// that it replaces may sign.
+    /// A key ceremony that changes the cluster failed to read or set the expiry of the old key shares in the slashing protection database,
+    /// for example because the node is not responding. The expiry is the last epoch in which those shares may sign.
     LedgerControl {
         /// The path of the ledger.
         ledger: PathBuf,

@@ -21,7 +21,7 @@ const WHAT: &str = "the exit record";
 /// additions.
 static WRITING: Mutex<()> = Mutex::new(());
 
-/// Reads the record of exits from the data directory. A missing file counts as an empty record.
+/// Reads the record of who may hold signatures for the validators' voluntary exits. A missing file counts as an empty record.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.

@@ -29,7 +29,8 @@ pub struct ExitStore {
 }
 
 impl ExitStore {
-    /// Returns the store of this node's partial exits. Its directory is created with the first exit.
+    /// Returns the store of partial exits: voluntary exits signed with only this node's key share. Its directory is created with the first
+    /// exit.
     pub fn partial(data: &DataDirectory) -> ExitStore {
         ExitStore { directory: data.path(names::EXITS) }
     }
@@ -164,10 +165,11 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }
 
-    /// Whether the node must not send this exit, because the operator has cancelled it with `exit drop`.
+    /// Whether the node must not send the exit of validator `key` for `epoch`, because the operator has cancelled it with `exit drop`. A
+    /// cancellation is a marker file that covers either one exit or all of a validator's exits.
     ///
-    /// If so, also writes a cancellation file for this specific exit, unless one exists. That keeps the exit cancelled after a downgrade to
-    /// Phalanx 0.3.0, which ignores a file that cancels all of a validator's exits.
+    /// As a side effect, if the exit is cancelled, writes the single-exit marker unless it exists. That keeps the exit cancelled after a
+    /// downgrade to Phalanx 0.3.0, which ignores all-exits markers.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {
@@ -176,8 +178,10 @@ impl ExitStore {
         is_dropped
     }
 
-    /// Writes a cancellation file for this specific voluntary exit, unless one exists. That keeps the exit cancelled after a downgrade to
-    /// Phalanx 0.3.0, which ignores a file that cancels all of a validator's exits.
+    /// Writes a marker file that cancels the exit of validator `key` for `epoch`, unless it exists.
+    ///
+    /// The operator can also cancel all of a validator's exits with one marker, but Phalanx 0.3.0 ignores that kind. This file keeps the
+    /// exit cancelled after a downgrade.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
             // Ignore an error: only older releases need this note, and the next call retries.
@@ -194,8 +198,8 @@ impl ExitStore {
         }
     }
 
-    /// Stores a partial exit that the operator has just signed. If the operator dropped this exit earlier, the files that record that
-    /// decision are deleted.
+    /// Stores a voluntary exit that the operator has just signed with this node's key share. This undoes any earlier cancellation of the
+    /// exit with `exit drop`, by deleting the cancellation's marker files.
     ///
     /// # Errors
     /// The exit's file cannot be written.
@@ -248,7 +252,7 @@ impl ExitStore {
         }
     }
 
-    /// Whether this exit is stored.
+    /// Whether a file exists for the voluntary exit of validator `key` with exit epoch `epoch`.
     pub fn has(&self, key: &GroupKey, epoch: Epoch) -> bool {
         self.path(key, epoch).exists()
     }

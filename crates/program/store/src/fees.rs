@@ -44,13 +44,13 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Seconds by which the clocks of two operators may differ.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// Returns the highest timestamp that is currently allowed in a registration. That is the current time plus a tolerance for the clocks of
-/// other operators.
+/// Returns the highest timestamp that is currently allowed in a builder registration, in Unix seconds. That is the current time plus a
+/// tolerance for the clocks of other operators.
 pub fn latest_time() -> u64 {
     unix_now() + CLOCK_TOLERANCE_S
 }
 
-/// One entry in the file of registration overrides, in Charon's format.
+/// One entry, in Charon's format, in the file of builder registrations that override those in the cluster lock.
 #[derive(Serialize, Deserialize)]
 struct Entry {
     /// The version of the registration's format, which is always `v1`.
@@ -100,12 +100,14 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds builder registrations, which the caller has verified, to the file. The entries of other validators stay unchanged.
+/// Adds builder registrations, which the caller has verified, to the file at `path`. The entries of other validators stay unchanged.
 ///
-/// Each affected validator keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future.
+/// For each affected validator:
 ///
-/// A registration that was already in the file is discarded first if it is dated more than [`CLOCK_TOLERANCE_S`] ahead. That limit does not
-/// apply to the new `registrations`.
+/// 1. Stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead are discarded, so that they cannot displace a new one. The new
+///    `registrations` are exempt from this limit.
+/// 2. Of the remaining stored and new registrations, at most two are kept: the newest one dated up to now, and the newest one dated in the
+///    future.
 ///
 /// # Errors
 ///
@@ -174,18 +176,21 @@ pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bo
 /// The fee recipients that the node used most recently. A validator is listed only if its recipient was changed after the cluster was
 /// created.
 ///
-/// This record is unsigned, so it is never used to choose a fee recipient. It only serves to detect that the file of signed registrations
-/// is outdated.
+/// This record is unsigned, so it is never used to choose a fee recipient. It serves for checks: for example, a recipient that differs from
+/// the one in the signed builder registrations can show that their file is outdated.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
     /// For each validator, the latest fee recipient and any recently replaced recipients.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// The modification time of the file from which these fee recipients were read, or `None` if it is unavailable.
+    /// The modification time of the file that `validators` was read from, or `None` if it is unavailable. If the file of signed builder
+    /// registrations is newer than this, the node may not have reloaded it yet.
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the fee recipients that the node used most recently, and the time at which they were stored. The result omits validators whose
-/// recipient has not changed since the cluster was created.
+/// Reads the file in which the node records the fee recipients that it last used. Commands compare them with the stored builder
+/// registrations, to detect that those are missing a change.
+///
+/// A validator is listed only if its fee recipient was changed after the cluster was created.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     // Despite its name, the file of previous fee recipients also lists the most recent ones.
     let path = previous::path(data);
@@ -221,7 +226,8 @@ pub struct Effective {
     /// The builder registrations that are not in effect yet, because their timestamp is in the future. They are set aside before signatures
     /// are checked, so they may be invalid.
     pub early: Vec<SignedValidatorRegistration>,
-    /// A message for each registration that is invalid.
+    /// An error message for each builder registration that was ignored because its signature is invalid or its validator is not in the
+    /// cluster.
     pub problems: Vec<String>,
 }
 
@@ -236,8 +242,8 @@ pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     )
 }
 
-/// Determines which registrations are in effect at `time`, in Unix seconds. A registration must have a valid signature. It must also be
-/// newer than the registration in the cluster lock, and must not be dated after `time`.
+/// Determines which of the builder registrations in `registrations` are in effect at `time`, in Unix seconds. To count, one must have a
+/// valid signature, be newer than its validator's original registration in the cluster lock, and not be dated after `time`.
 pub fn effective(
     lock: &Lock,
     keys: &KeyTable,

@@ -26,7 +26,7 @@ impl Format {
     /// A cluster lock.
     pub const LOCK: Format =
         Format::new("a cluster lock", &[&["cluster_definition"], &["distributed_validators"]]);
-    /// A cluster definition.
+    /// The format of a cluster definition file, which specifies a cluster's operators and settings before its keys are generated.
     pub const DEFINITION: Format =
         Format::new("a cluster definition", &[&["config_hash"], &["\"operators\"", "\"enr\""]]);
     /// An EIP-3076 interchange file, or a keymanager's response that contains such a file.
@@ -130,7 +130,8 @@ impl Format {
         Ok(parsed)
     }
 
-    /// Extracts the JSON documents from a file. Returns `None` if there is no document, or if the file seems to be truncated or damaged.
+    /// Extracts the JSON objects from `file`, the content of a user-supplied file. They may be in a list, in an API response, or surrounded
+    /// by pasted text. Returns `None` if there is none, or if the file seems to be truncated or damaged.
     pub fn documents(self, file: &[u8]) -> Option<Vec<String>> {
         let mut found = Vec::new();
         self.extract_documents(&cluster::text::decode(file).ok()?, MAX_DEPTH, &mut found)?;
@@ -228,8 +229,8 @@ impl Format {
     }
 }
 
-/// Returns an error message for a file that looks like a JSON list, but from which no entries could be read. Returns `None` if the file
-/// does not look like a list.
+/// Returns an error message if `file` looks like a JSON list, and `None` otherwise. Call this after failing to extract any JSON object from
+/// `file`, the content of a user-supplied file.
 fn list_error(file: &[u8]) -> Option<String> {
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");
     match cluster::text::from_json::<Vec<IgnoredAny>>(file) {

@@ -25,7 +25,7 @@ pub struct LearnedAddresses {
 }
 
 impl LearnedAddresses {
-    /// Reads the learned addresses. A missing or damaged file gives no addresses.
+    /// Reads the peers' network addresses that the node has learned from earlier connections. A missing or damaged file gives no addresses.
     pub fn read(data: &DataDirectory) -> LearnedAddresses {
         let json = cluster_files::read("addresses", &data.path(names::LEARNED_ADDRESSES), "", MAX_BYTES);
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()

@@ -30,17 +30,18 @@ use crate::{DataDirectory, Error};
 /// stopped.
 #[derive(Clone, Debug)]
 pub struct LedgerControl {
-    /// The node's directory, with the slashing ledger.
+    /// The node's data directory, which gives the path of its slashing protection database.
     pub data: DataDirectory,
     /// The hash of the cluster lock that the key ceremony will replace. A slashing protection database that was last used with another lock
     /// is refused.
     pub lock_hash: Root,
     /// The chain's epoch clock. It is needed only if the node is stopped, because a running node uses its own clock.
     pub clock: Option<EpochClock>,
-    /// Whether the operator confirms that the node is not running on any machine.
+    /// Whether the operator confirms that the node is not running on any machine. If true, a key ceremony may write the old key shares'
+    /// expiry directly to the slashing protection database file.
     ///
-    /// If true, the key shares' last signing epoch may be written directly to the slashing protection database file. If false, only a
-    /// running node may record that epoch, because the file could be a copy and the real node would keep signing.
+    /// If false, it must ask the running node to do that. The local file might be only a copy, and changing a copy would not stop the real
+    /// node from signing.
     pub is_node_stopped: bool,
 }
 
@@ -48,12 +49,12 @@ impl LedgerControl {
     /// Returns the current epoch or the highest epoch in which the slashing protection database has allowed a signature, whichever is
     /// later. A key ceremony needs this to choose when the old key shares expire.
     ///
-    /// The running node is asked. If there is none, the database file is read instead, provided that `is_node_stopped` and `clock` are both
-    /// set.
+    /// This queries the running node. If none responds, it reads the database file instead. That requires the operator's confirmation that
+    /// the node is stopped (`self.is_node_stopped`), and `self.clock` to tell the current epoch.
     ///
     /// # Errors
     /// - An earlier key ceremony has already set the shares to expire.
-    /// - No node responds, and the file cannot be used instead.
+    /// - No node responds, and the file cannot be read or the requirements above are not met.
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -91,12 +92,12 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that no earlier key ceremony has set a last signing epoch for the node's key shares in the slashing protection database. If
-    /// one has, the shares and their cluster lock are outdated, and another ceremony must not start from them. A missing database passes
-    /// the check.
+    /// Checks that the slashing protection database has no expiry epoch for the node's key shares. A key ceremony sets one when it replaces
+    /// the shares. The shares and their cluster lock are then outdated, and another ceremony must not start from them. A missing database
+    /// passes the check.
     ///
     /// # Errors
-    /// The database cannot be reached, or such an epoch is set.
+    /// The database cannot be reached, or an expiry is set.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());

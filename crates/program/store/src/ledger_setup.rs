@@ -69,11 +69,13 @@ pub fn missing(data: &DataDirectory) -> Error {
 }
 
 /// Opens or creates the slashing protection database (the ledger), and imports any EIP-3076 signing history files that are waiting in the
-/// data directory.
+/// data directory. Each file is then renamed to mark it as imported.
 ///
 /// # Errors
-/// - [`Error::NoLedger`] or [`Error::NoHistory`]: a validator is neither in the ledger nor in a signing history file.
-/// - [`Error::Unmarkable`]: a new validator is only in a file that cannot be marked as imported.
+///
+/// - [`Error::NoLedger`]: there is neither a database nor a history file.
+/// - [`Error::NoHistory`]: a validator is neither in the database nor in a history file.
+/// - [`Error::Unmarkable`]: a new validator's history is only in a file that cannot be renamed.
 /// - Any other error: a file cannot be used.
 pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     open_and_import_declared(data, owner).map(|(ledger, _)| ledger)
@@ -151,8 +153,8 @@ pub struct ImportOutcome {
     /// The cluster's validators that still need a signing history: they are neither in the slashing protection database nor in any history
     /// supplied so far.
     ///
-    /// New validators are added to the database all at once, when this list is empty. Until then, the histories supplied for them are
-    /// collected in a file.
+    /// No validator is added to the database until this list is empty. Meanwhile, the histories supplied for new validators wait in a
+    /// staging file, `signing-history.json`.
     pub missing: Vec<GroupKey>,
 }
 
@@ -239,7 +241,8 @@ fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<
     Ok(declarations.into_iter().map(|declaration| declaration.history).collect())
 }
 
-/// Imports `history`, and creates the ledger if it is missing. The caller has checked that every validator has a history.
+/// Imports `history` into the slashing protection database, which is created if it is missing. `owner` describes the database's network and
+/// cluster. The caller has checked that each of the cluster's validators has a history.
 fn import_for_all_validators(
     data: &DataDirectory,
     owner: &Owner,
@@ -259,7 +262,7 @@ fn import_for_all_validators(
 }
 
 /// Imports `history` only for the validators that are already in the slashing protection database at `path`. Returns `report`, extended by
-/// any imported records that are slashable together with another record.
+/// the conflicts found: imported blocks or attestations that form a slashable pair with another, such as a double vote.
 fn import_for_known_validators(
     path: &Path,
     history: &Interchange,
@@ -278,8 +281,8 @@ fn import_for_known_validators(
 /// Merges the EIP-3076 files that are waiting to be imported. Returns the path of the first file and the merged history, or `None` if there
 /// is no file. An import must rename its file to mark it as done, so files that cannot be renamed are skipped.
 ///
-/// An empty history, with no network and no validators, is special: it declares that the validators missing from the slashing DB have never
-/// signed. If one of the files is empty in this way, only that file is returned.
+/// A file with no network and no validators has a special meaning: all validators missing from the slashing DB have never signed. Merging
+/// would lose that meaning, so such a file is returned on its own.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -344,10 +347,11 @@ fn missing_from_ledger(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root)
     owner.validators.iter().filter(|key| !known.contains(key)).copied().collect()
 }
 
-/// Opens an existing ledger.
+/// Opens an existing slashing protection database for the network and cluster that `owner` describes.
 ///
 /// # Errors
-/// The ledger is missing or damaged, belongs to another owner, or is in use by another process. The call also fails on a disk error.
+/// The database is missing or damaged, belongs to another network or cluster, or is in use by another process. The call also fails on a
+/// disk error.
 pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     with_ledger_path(path, Ledger::open(SqliteStore::open(path, owner)?))
 }
@@ -371,8 +375,8 @@ pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
     cluster_files::read("signing history", path, "Pass an EIP-3076 interchange file", MAX_HISTORY_BYTES)
 }
 
-/// Opens or creates the ledger, and imports the pending signing history files (the *declarations*). Also returns the conflicts that the
-/// imports have found.
+/// Opens or creates the slashing protection database, and imports the declared histories: the EIP-3076 files waiting in the data directory.
+/// Also returns any imported records that conflict with others, such as double votes.
 ///
 /// Each file is then renamed, which marks it as imported. A file that cannot be renamed is imported again at every start.
 fn open_and_import_declared(
@@ -420,10 +424,10 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first validator that has no signing history in `declared`, the EIP-3076 files that are waiting to be imported.
+/// Returns the first of `validators` that has no signing history in `declared`, the EIP-3076 files that are waiting to be imported.
 ///
-/// Ignores files that cannot be renamed to mark them as imported. Such a file would stay pending. If the slashing DB were ever lost, the
-/// node would import the file again and trust a history that is out of date.
+/// A history counts as missing if its file cannot be renamed to mark it as imported. Otherwise, if the slashing DB were lost later, the
+/// node would import that file again and trust an outdated history.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -434,7 +438,8 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
     validators.iter().find(|key| !declared_keys.contains(&key.0)).copied()
 }
 
-/// Returns the error for a validator that has no usable history.
+/// Returns the error for a validator whose signing history cannot be imported. Either no file in `declared` lists the validator, or its
+/// file cannot be renamed to mark it as imported.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
     // An import must rename its history file, so it skips a file that cannot be renamed. If the validator's history is in a skipped file,
     // name that file in the error.

@@ -42,7 +42,8 @@ use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
 /// The name of the file with a copy of the lock that is being replaced.
 pub const PREVIOUS_LOCK: &str = "former-lock.json";
-/// The name of the subdirectory of `.phalanx.next` to which a key ceremony writes the node's new lock, keystores and signing history.
+/// The name of the subdirectory to which a key ceremony writes the node's new cluster lock, keystores and signing history. It is inside
+/// `.phalanx.next`, where files are staged until the node switches to the new cluster lock.
 pub const OUTPUT: &str = "node";
 const RECOVERED: &str = "recovered";
 const SWITCHING: &str = "switching";
@@ -60,7 +61,7 @@ pub struct NodePaths {
 /// sign.
 #[derive(Clone, Debug)]
 pub struct NextLock {
-    /// The lock, with the signatures of all its operators.
+    /// The new cluster lock, which describes the cluster after the change and is signed by all its operators.
     pub lock: Lock,
     /// The last epoch in which the key shares that `lock` replaces may sign. `None` if `lock` keeps the shares and only adds validators.
     pub last_epoch: Option<Epoch>,
@@ -195,7 +196,8 @@ impl LockRotation {
         Err(Error::Setting { flag: "--data-dir", why })
     }
 
-    /// Records on disk that the key ceremony for the suggested cluster change `id` is starting.
+    /// Records on disk that a key ceremony is starting. `id` identifies the change to the cluster that the ceremony carries out, such as
+    /// adding an operator. `lock` is the cluster lock that it will replace.
     ///
     /// # Errors
     /// The files cannot be written.
@@ -215,11 +217,11 @@ impl LockRotation {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Atomically stages the cluster lock and key shares in `next` to replace the current lock, `present`. `addresses` will replace the
-    /// file [`names::PEER_ADDRESSES`] when the node switches to the new lock.
+    /// Atomically stores the cluster lock and key shares in `next`, so that the node can later switch to them from the current lock,
+    /// `present`. At that switch, `addresses` replaces the file [`names::PEER_ADDRESSES`].
     ///
-    /// The shares are recovered from an encrypted copy that a peer kept. They are marked as recovered, because the machine that made the
-    /// copy may have signed with them, and this node's slashing DB would not show that.
+    /// Use this for key shares recovered from the encrypted copy that a peer kept. They are marked as recovered, because this operator's
+    /// previous machine may have signed with them, which the local slashing DB would not show.
     ///
     /// # Errors
     /// A cluster change is in progress, or the files cannot be written.
@@ -335,10 +337,10 @@ impl LockRotation {
         Ok(Some(NextLock { lock, last_epoch }))
     }
 
-    /// Reads the new cluster lock that is waiting to replace the current one, and verifies it as a node does at startup. Returns `None` if
+    /// Reads the new cluster lock that is waiting to replace the current one, and verifies its hashes and signatures. Returns `None` if
     /// there is none.
     ///
-    /// The verification takes seconds for thousands of validators. A marker file records its success, so later calls are fast.
+    /// The verification takes seconds for thousands of validators, so a success is cached on disk and later calls are fast.
     ///
     /// # Errors
     /// The lock is damaged, or fails a check.
@@ -379,10 +381,11 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     )
 }
 
-/// Returns the last epoch in which the key shares that a key ceremony replaces may sign. Returns `None` if the ceremony only adds
-/// validators, and so replaces no shares.
+/// Returns the last epoch in which the old key shares may sign after a key ceremony has made new ones. Returns `None` if the ceremony only
+/// adds validators, and so replaces no shares.
 ///
-/// The ceremony stores that epoch in the EIP-3076 file at `history`, as the target of an attestation that was never really signed.
+/// `history` is the path of the EIP-3076 file that the ceremony wrote for the new shares. The epoch is the target of a placeholder
+/// attestation in that file, which keeps the new shares from attesting until after that epoch.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -430,7 +433,8 @@ impl UnusedSharesMarker {
         Some((content.lock_hash, content.last_old_epoch))
     }
 
-    /// Durably deletes the marker. Call this before the new key shares sign anything.
+    /// Durably deletes the file which shows that the node's new key shares have never signed. Call this before they sign anything, because
+    /// the file lets a starting node skip its check for an outdated slashing protection database.
     ///
     /// # Errors
     /// The marker cannot be deleted.

@@ -6,7 +6,8 @@
 
 use crate::row::{Access::*, Backup::*, Place::*, Row, Shape::*, Switch::*, Writer::*};
 
-/// Declares a constant for each file name, and the file's row in [`TABLE`].
+/// Declares a constant for the name of each file in the data directory. Also builds [`TABLE`], which describes each file in a `Row`: where
+/// it is, who writes it, whether it is backed up, and so on.
 macro_rules! table {
     ($($(#[$about:meta])* $visibility:vis $constant:ident = $name:literal:
         place: $place:expr, shape: $shape:expr, writer: $writer:expr, backup: $backup:ident $((since_format: $format:literal))?,
@@ -36,7 +37,8 @@ table! {
     /// The directory with the keystores of the node's key shares.
     pub KEYSTORES = "validator_keys":
         place: Flag, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Closed;
-    /// The builder registrations that replace those in the lock. Charon uses the same name.
+    /// The builder registrations that replace those in the cluster lock, after a change of fee recipient or gas limit. Charon uses the same
+    /// file name.
     pub FEE_OVERRIDES = "builder_registrations_overrides.json":
         place: Flag, shape: File, writer: Both, backup: Built(since_format: 1), switch: Stays, access: Write;
     /// The directory with the settings for an external validator client. Charon uses the same name. Only the process that holds the key
@@ -62,14 +64,15 @@ table! {
     /// set its original path.
     pub NAMED_FILES = "named-files":
         place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
-    /// The directory with the suggested cluster changes.
+    /// The directory with the changes that operators have suggested for the cluster, such as a new fee recipient or operator, and their
+    /// approvals.
     pub CHANGES = "changes":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Removed, access: Parts;
     /// The directory that holds the next cluster lock and its keystores until the node switches to that lock.
     pub NEXT = ".phalanx.next":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 2), switch: Replaced, access: Closed;
-    /// Marks that the key shares from a resharing have never signed, and records the epoch after which they may. The file exists until the
-    /// node's first start with those shares.
+    /// A marker file whose presence shows that the node's new key shares from a resharing have never signed. It holds the old shares' last
+    /// epoch, so the new shares may sign from the following epoch. The file exists until the node's first start with the new shares.
     pub FIRST_EPOCH = "first-epoch.json":
         place: Ledger, shape: File, writer: Both, backup: Omitted, switch: Replaced, access: Delete;
     /// The network addresses of the operators that are new to the cluster, or whose position in the cluster lock has changed. `--p2p-peers`
@@ -146,13 +149,15 @@ table! {
     /// The hash of the cluster lock in the latest backup.
     pub(crate) LAST_BACKUP = "last-backup":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
-    /// Lists cluster locks by hash, one per line. For each listed lock, the latest backup holds all of this node's key shares.
+    /// Records which key shares are backed up, as a list of cluster lock hashes, one per line. A cluster lock is listed if the latest
+    /// backup holds this node's share of every validator in it.
     pub(crate) BACKED_UP_SHARES = "backed-up-shares":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
     /// The highest epochs and slots that this node has seen each peer sign.
     pub PEER_WATERMARKS = "witness.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Replaced, access: Write;
-    /// The directory with this node's partial exits that are not published yet.
+    /// The directory with the voluntary exits that this node has signed with its own key share (partial exits), and that are not published
+    /// yet.
     pub EXITS = "exits":
         place: Ledger, shape: Directory, writer: Both, backup: Copied(since_format: 1), switch: Replaced, access: Write,
         damaged: "your signature for that exit is lost";
@@ -160,8 +165,8 @@ table! {
     pub COMPLETE_EXITS = "complete-exits":
         place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
         damaged: "this node will not publish that exit";
-    /// Records who has been given partial or full signatures for voluntary exits, and so may be able to exit a validator. It only informs
-    /// the operator.
+    /// Records who has been given partial or full signatures for voluntary exits, such as another operator, and so may be able to exit a
+    /// validator. The record is informational: no decision to sign depends on it.
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands cannot show who holds exit files";
@@ -169,7 +174,7 @@ table! {
     /// requested such files. Only the command that combines the signatures reads this key.
     pub EXIT_FILES_KEY = "exit-files-key":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Closed;
-    /// The directory with the partial selection proofs of the current and the next epochs.
+    /// The directory with the nodes' partial signatures for aggregator selection proofs, for the current and upcoming epochs.
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
     /// The end of each previous fee recipient's grace period. Until then, the node still accepts blocks that pay that recipient.
@@ -228,8 +233,8 @@ pub const FIRST_OPERATOR: &str = "first.json";
 /// that cluster.
 pub const INVITED_OPERATOR: &str = "invited.json";
 
-/// The saved state of an operator who is joining a running cluster. The file holds the suggested cluster change that adds this operator,
-/// and whether this operator has confirmed that change.
+/// The saved state of an operator who is joining a running cluster. The file holds the suggestion to add this operator, which the cluster's
+/// operators must approve, and whether the joining operator has confirmed it.
 pub const NEWCOMER: &str = "newcomer.json";
 
 /// A copy of a running cluster's lock, which a joining operator saves so that an interrupted join does not have to fetch it again. This
@@ -254,7 +259,11 @@ pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 /// cluster lock until the node switches to it.
 pub const SUGGESTION: &str = "suggestion";
 
-/// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
+/// The name of the temporary subdirectory in which a new node's or cluster's files are written before they are moved up into the output
+/// directory.
+///
+/// Normally, the files are written to a sibling of the output directory, which is then renamed into place. This subdirectory is used if
+/// that is impossible, for example if the output directory is a mount point.
 pub(crate) const DRAFT: &str = ".phalanx.draft";
 
 // Temporary files, and files inside the directories listed above.
@@ -262,12 +271,12 @@ pub(crate) const DRAFT: &str = ".phalanx.draft";
 /// The fee recipients, gas limits and builders for an external validator client.
 pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 
-/// The secret key from a restored backup. If the node has received new key shares since that backup, this key decrypts the copy of them
-/// that its peers keep.
+/// The private recovery key, which a restore extracts from the backup. A node encrypts its current key shares to this key and stores the
+/// result with its peers. So a restored node can recover shares that are newer than its backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// An encrypted copy of key shares that the node received after its backup was taken. A restored node normally fetches this copy from a
-/// peer, but the operator can supply it with `restore --parcel`.
+/// An encrypted copy of the node's current key shares, needed if they are newer than the backup from which it was restored. A restored node
+/// normally fetches this copy from a peer, but the operator can supply it with `restore --parcel`.
 pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
 /// The path at which a restore stores the cluster lock for the key shares that it is recovering. Used if the operator supplies an encrypted

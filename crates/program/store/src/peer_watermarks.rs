@@ -37,12 +37,12 @@ struct Content {
     /// not reset it. Absent in files from earlier releases.
     #[serde(default)]
     since_ns: i64,
-    /// When the file was written, in nanoseconds since genesis. Peers' signatures are recorded up to this time. Absent in files of earlier
-    /// releases.
+    /// When the file was written, in nanoseconds since genesis. The file covers what this node had seen its peers sign up to that time.
+    /// Files from earlier releases lack this field, which then reads as 0.
     #[serde(default)]
     until_ns: i64,
-    /// The time at which each peer's current link to this node was established. Since then, the peer's messages have arrived without a gap.
-    /// Absent in files from earlier releases.
+    /// For each peer index, when the peer's current connection to this node was established, in nanoseconds since genesis. None of the
+    /// peer's messages has been missed since then. Empty for files from earlier releases.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }
@@ -159,7 +159,8 @@ impl WatermarkFile {
     }
 
     /// Starts a task that writes each update from `latest` to the file, until the channel closes. An update holds every peer's highest
-    /// signed epochs and slots, and can take megabytes. To free that memory, the task leaves an empty value in the channel.
+    /// signed epochs and slots, and can take megabytes. So the task moves it out of the channel with `mem::take`, which lets the memory be
+    /// freed after the write.
     ///
     /// After each write, `report_failure` is called with `true` if the write failed, and `false` otherwise.
     pub fn store_latest(

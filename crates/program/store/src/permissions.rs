@@ -17,8 +17,7 @@ const OTHERS_ENTER: u32 = 0o001;
 /// The files with a node's secrets.
 #[derive(Debug, Default)]
 pub struct SecretFiles {
-    /// The node's private key file and the passphrase file. A warning about permissions names these files by their own paths, but names
-    /// only the directory for key shares.
+    /// The node's private key file and its passphrase file, if any. A warning about permissions lists each of these individually.
     single: Vec<PathBuf>,
     /// One path per key share: its password file, or the keystore itself if there is no password file. There may be thousands, so a warning
     /// about permissions names their directories instead.
@@ -26,8 +25,8 @@ pub struct SecretFiles {
 }
 
 impl SecretFiles {
-    /// Collects the paths of the node's secret files. If `keystores` is `None`, searches the default keystore directory, because a
-    /// validator client may be using the key shares there.
+    /// Collects the paths of the node's secret files. `keystores` is the keystore directory, or `None` if the node does not sign with key
+    /// shares itself. The default directory is then searched, because it may hold key shares for an external validator client.
     pub fn find(
         data: &DataDirectory,
         node_key: &Path,

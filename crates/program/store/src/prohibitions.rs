@@ -21,7 +21,7 @@ pub(crate) fn is_set(marker: &Path) -> bool {
     }
 }
 
-/// If this node has left a cluster, returns the hash of that cluster's lock.
+/// If this node has left a cluster, returns the hash of that cluster's lock file, as recorded in the marker file `left-cluster`.
 ///
 /// # Errors
 /// The marker file exists but cannot be read or parsed.

@@ -29,7 +29,7 @@ const MAX_BYTES: usize = 32 << 20;
 const BEFORE_CHECKSUM: &str = "{\n  \"phalanx_checksum\": \"";
 const AFTER_CHECKSUM: &str = "\",";
 
-/// The settings that `proposer-config.json` must contain for one node's validator client.
+/// The expected content of `proposer-config.json`, the file that configures this node's external validator client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The cluster's validators, in the order in which the cluster lock file lists them.
@@ -49,7 +49,7 @@ pub struct ValidatorSettings {
     pub key: GroupKey,
     /// The public key of this node's share, which the validator client uses to identify the validator.
     pub share: ShareKey,
-    /// The current fee recipient.
+    /// The address that should receive the fees from this validator's blocks, including any change made since the cluster was created.
     pub fee_recipient: Address,
     /// The gas limit for proposer preferences.
     pub gas_limit: u64,
@@ -68,7 +68,7 @@ pub enum Existing {
     /// A file that Phalanx must not overwrite: Charon or the operator wrote or edited it, or the path is a symbolic link. Holds the
     /// content.
     Foreign(Vec<u8>),
-    /// The path cannot be read, is not a regular file, or is too large. Holds the error message.
+    /// `proposer-config.json` cannot be read, is not a regular file, or is too large. Holds the error message.
     Unreadable(String),
 }
 
@@ -82,8 +82,13 @@ pub struct Problem {
     pub help: String,
 }
 
-/// Returns each validator's proposer settings (fee recipient and gas limit) for the operator at `position` in the lock. `changed` holds the
-/// registrations that override those in the lock. The caller must have verified their signatures.
+/// Returns each validator's proposer settings (fee recipient and gas limit).
+///
+/// - `position` is the operator's index in the cluster lock. It selects the key share by which the validator client identifies each
+///   validator.
+/// - `changed` holds the builder registrations that override those in the cluster lock. The caller must have verified their signatures.
+/// - `scheduled_gas_limit` is the limit from the network's gas limit schedule, if known. It applies to validators that registered a default
+///   limit.
 pub fn validators(
     lock: &Lock,
     position: usize,
@@ -190,7 +195,8 @@ struct BuilderEntry {
 }
 
 impl Settings {
-    /// Returns the content of the file, with its checksum.
+    /// Returns the content for `proposer-config.json`. Its first field is a checksum of the rest, by which Phalanx recognises a file that
+    /// it wrote and nobody has edited.
     pub fn to_json(&self) -> Vec<u8> {
         let fee_recipient = most_common(self.validators.iter().map(|validator| validator.fee_recipient));
         let gas_limit = most_common(self.validators.iter().map(|validator| validator.gas_limit));
@@ -244,8 +250,8 @@ fn most_common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
 /// Returns a stripped-down URL for `builder`, to put into the validator client's proposer config: just an origin, plus a fragment if
 /// needed.
 ///
-/// The client never connects to this URL. It only takes the fragment, or else the host name, as the data to sign when it authorises bid
-/// requests. The node requests the bids from the builder's real address.
+/// The client never connects to this URL, because the node requests the bids. The client only signs a message that authorises those
+/// requests, which must contain `builder.data`. It takes that value from the URL's fragment, or from the host name if there is no fragment.
 ///
 /// So the URL can omit credentials and paths, which do not belong in a world-readable file. It also omits any character that a start
 /// script's shell might interpret.

@@ -42,7 +42,8 @@ fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) 
     PartialSet { duty, partials: [1, 2].map(partial).into() }
 }
 
-/// Creates sample partial selection proofs for one node and one duty. The list is empty if this kind of duty has no selection proofs.
+/// Creates test data to store and read back: partial selection proofs from `peer` for `duty`. The list is empty if this kind of duty has no
+/// selection proofs.
 fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     let slot = duty.slot;
     match duty.kind {
@@ -76,8 +77,8 @@ fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
     }
 }
 
-/// Opens the store, and asserts that it returns exactly the `expected` sets. Retries for up to a minute, because the previous store may
-/// still be writing.
+/// Opens a new `SelectionStore`, as after a restart, and asserts that it loads exactly the `expected` partial selection proofs. Retries for
+/// up to a minute, because the instance that stored them may still be writing in the background.
 fn reopen_and_assert_sets(
     data: &DataDirectory,
     codec: &Codec,

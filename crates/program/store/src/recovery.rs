@@ -34,7 +34,9 @@ pub fn write_keys(data: &DataDirectory, keys: &RecoveryKeys) -> Result<(), Error
     directory::replace_file(&data.path(names::RECOVERY_KEYS), &keys.to_json(), 0o644)
 }
 
-/// Records that the key shares of `lock` start signing after `last_old_epoch`.
+/// Writes the file `shares-begin`, which records that the key shares of `lock` sign from the epoch after `last_old_epoch`.
+///
+/// This is used to compare cluster locks. The one with the later `last_old_epoch` is newer, and on a tie, the one with more validators.
 pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoch) -> Result<(), Error> {
     let note = format!("{} {last_old_epoch}\n", lock.shares_hash());
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
@@ -50,10 +52,10 @@ pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Returns the position of `lock` in the cluster's sequence of locks. Comparing two positions shows which lock is newer.
+/// Returns the `Generation` of `lock`, which is used to tell whether another lock of the same cluster is newer.
 ///
-/// `content` is the content of [`names::SHARES_BEGIN`], the file that records when the current key shares replaced the previous ones.
-/// [`generation`] does the same, but reads that file itself.
+/// `content` is the content of [`names::SHARES_BEGIN`], which supplies the last epoch of the previous key shares. It is ignored if it is
+/// invalid, or was written for other key shares than those of `lock`. [`generation`] does the same, but reads the file itself.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
     // Format: `<shares hash> <last epoch of the previous shares>`. The epoch is ignored unless the hash matches the shares in `lock`.
     let text = String::from_utf8_lossy(content);

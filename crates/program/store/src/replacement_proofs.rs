@@ -1,5 +1,6 @@
-//! The file that stores the operators' signed reports that a cluster lock was replaced. These reports prove to a node with that lock that
-//! it is outdated. The file is kept when the lock changes, and is included in backups.
+//! The file that stores the operators' signed reports that a cluster lock was replaced by a newer one, for example after a change of
+//! operators. These reports prove to a node that still runs the old cluster lock that it is outdated. The file is kept when the lock
+//! changes, and is included in backups.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,8 +11,9 @@ use reconfiguration::{Id, LockSummary, ReplacementProofs};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
-/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. It is stored with the
-/// files of that change's key ceremony, under `former-locks`.
+/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. It is still read, and
+/// is written in case of a downgrade. It is stored with the archived files of that change's key ceremony, in a subdirectory of
+/// `former-locks`.
 const VOID: &str = "void";
 
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
@@ -57,7 +59,8 @@ pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     Ok(json)
 }
 
-/// Returns the ceremonies that the node has abandoned, each with the directory that holds its files.
+/// Returns the key ceremonies that the node has abandoned. Each is given as the ID of the cluster change that it was to carry out, and the
+/// directory that holds its files.
 pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::PREVIOUS_LOCKS)).ok();
@@ -72,7 +75,7 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     entries.map(|entry| entry.path()).filter_map(with_id)
 }
 
-/// Stores the proofs that this node's cluster locks were replaced.
+/// Stores the operators' signed statements that prove that this node's earlier cluster locks have been replaced by newer ones.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -97,8 +100,9 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
-/// Writes an empty file named `void` for each cluster change whose key ceremony the operators started and then abandoned. This is only
-/// needed after a downgrade to Phalanx 0.3.0, which has no other way to tell that a change was abandoned.
+/// For each cluster change that `proofs` lists as abandoned, writes an empty file named `void` into the archive directory of that change's
+/// key ceremony, under `former-locks`. This is only needed after a downgrade to Phalanx 0.3.0, which has no other way to tell that a change
+/// was abandoned.
 ///
 /// # Errors
 /// A file or its directory cannot be written.

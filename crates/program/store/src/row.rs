@@ -11,7 +11,7 @@ pub struct Row {
     pub place: Place,
     /// Whether `name` refers to a file or a directory.
     pub shape: Shape,
-    /// Who writes the file.
+    /// Who writes the file or directory `name`, such as the running node or the operator's CLI commands.
     pub writer: Writer,
     /// What a backup and a restore do with the file.
     pub backup: Backup,
@@ -47,12 +47,12 @@ pub enum Shape {
 /// Who writes a given file in the data directory: cluster setup, the running node, the operator's CLI commands, or both of the last two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// For files that do not change while the node runs. They are written by cluster setup, by a restore, or manually by the operator. The
-    /// node needs write access only when it switches to a new cluster lock.
+    /// The file is written by cluster setup, by a restore, or manually by the operator, and does not change while the node runs. The node
+    /// needs write access only when it switches to a new cluster lock.
     SetUp,
     /// Only the node writes the file.
     Node,
-    /// Only the operator's commands write the file.
+    /// Only the operator's `phalanx` commands write the file. The running node never does.
     Commands,
     /// Both the node and the operator's commands write the file.
     Both,
@@ -65,8 +65,8 @@ pub enum Backup {
     Omitted,
     /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
     Copied(u64),
-    /// The backup generates this file's content instead of copying the file. The field is the first version of the backup format that
-    /// includes the file.
+    /// The backup generates this file's content instead of copying the file. The number is the backup format version since which backups
+    /// include the file.
     Built(u64),
     /// The file is not in the backup. A restore writes a fresh file.
     Rebuilt,
@@ -75,15 +75,15 @@ pub enum Backup {
 /// What happens to a file in the data directory when the node switches to a new cluster lock after a cluster change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// A file with this setting is left unchanged when the node replaces its cluster lock after a cluster change.
+    /// The file stays unchanged when the node switches to a new cluster lock.
     Stays,
     /// A cluster change may bring a new version of the file, which is staged with the new cluster lock. If so, that version is moved into
     /// the data directory when the node switches to the new lock. Otherwise the file stays as it is.
     Brought,
     /// The file is deleted when the node switches to a new cluster lock.
     Removed,
-    /// The file is replaced or created when the node switches to a new cluster lock, if the cluster change requires it. This variant
-    /// triggers nothing by itself: each such file needs its own code in `LockRotation::switch`.
+    /// `LockRotation::switch` has dedicated code that replaces or creates this data directory file, if the cluster change requires it. The
+    /// variant only documents that, so assigning it to another file has no effect without such code.
     Replaced,
 }
 

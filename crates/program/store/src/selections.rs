@@ -35,7 +35,7 @@ const MAX_QUEUED_SETS: usize = 1_024;
 /// The maximum total size of the partial selection proofs that wait to be written to disk, in bytes.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 
-/// The engine accepts selection proofs up to this many epochs after the current epoch.
+/// The duty engine, which runs the node's validator duties, accepts selection proofs up to this many epochs after the current epoch.
 const EPOCHS_AHEAD: u64 = 2;
 
 fn has_selections(set: &PartialSet) -> bool {
@@ -47,11 +47,11 @@ fn is_current(epoch: Epoch, now: Epoch) -> bool {
     epoch.0.checked_sub(now.0).is_some_and(|ahead| ahead <= EPOCHS_AHEAD)
 }
 
-/// A set of selection proofs that is queued for the disk.
+/// One node's encoded partial selection proofs, waiting for the background writer to append them to a file.
 struct Entry {
     file: String,
     bytes: Vec<u8>,
-    /// The current epoch according to the node's clock.
+    /// The current epoch at the time when these proofs were queued. The writer deletes the files of earlier epochs.
     now: Epoch,
     /// The bytes that this entry has reserved from the queue's memory limit. Dropping the entry releases them.
     reservation: OwnedSemaphorePermit,
@@ -83,8 +83,8 @@ impl SelectionStore {
         (SelectionStore { sender, queue_budget: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)) }, sets)
     }
 
-    /// Queues a set of partial signatures to be written to disk. The set is ignored unless it has selection proofs for the current or a
-    /// coming epoch.
+    /// Queues the partial selection proofs in `set`, signed by node `from`, to be written to disk so that they survive a restart. Ignores
+    /// `set` if it holds other kinds of signatures, or if its epoch is before `now` or more than `EPOCHS_AHEAD` after it.
     pub fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
         let epoch = spec.epoch_of(set.duty.slot);
         if !has_selections(set) || !is_current(epoch, now) {

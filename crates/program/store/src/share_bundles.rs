@@ -58,7 +58,8 @@ impl ShareBundleStore {
         self.labels.values().copied().collect()
     }
 
-    /// Returns the unencrypted headers (labels) of the stored bundles that contain the encrypted key shares of `node`.
+    /// Returns the unencrypted header (`Label`) of each stored bundle that belongs to `node`. A bundle is an encrypted backup of one node's
+    /// key shares.
     pub fn labels(&self, node: &NodePublicKey) -> Vec<Label> {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
@@ -76,7 +77,7 @@ impl ShareBundleStore {
         Some(bundle)
     }
 
-    /// Stores an operator's share bundle. Replaces that operator's earlier bundle for the same cluster lock.
+    /// Stores `bundle`, an encrypted backup of an operator's key shares. Replaces that operator's earlier bundle for the same cluster lock.
     ///
     /// # Errors
     /// The file cannot be written.

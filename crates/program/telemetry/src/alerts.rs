@@ -48,7 +48,8 @@ pub const MOST_RECEIVERS: usize = 8;
 const BETWEEN_STEPS: Duration = Duration::from_secs(1);
 const BETWEEN_HEARTBEATS: Duration = Duration::from_secs(60);
 
-/// The maximum size of the response to a heartbeat.
+/// The maximum size of the HTTP response to a heartbeat, the periodic request that the node sends to an uptime monitor such as
+/// Healthchecks.
 const HEARTBEAT_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Where alerts and heartbeats are sent. Does not implement `Debug`, because the URLs are secrets.

@@ -20,7 +20,8 @@ pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
 
-/// This module's target name in log filters and the JSON log.
+/// The `tracing` target of this module's log lines, as used in log filters and the JSON log. It is set explicitly, and differs from the
+/// module path.
 const LOG_TARGET: &str = "telemetry::notices";
 
 /// The help text for a missing selection proof if the node uses its built-in validator client. It replaces the advice for external clients.
@@ -30,7 +31,8 @@ const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The no
 /// Timeouts and skips of consensus rounds up to this number are logged at INFO, and later ones at DEBUG.
 const INFO_ROUNDS: u64 = 4;
 
-/// Logs an engine event. If a round's leader is not connected, its timeout is expected and is not logged at INFO.
+/// Logs an event from the duty engine, such as a missed duty or a consensus round timeout. A round is expected to time out if the node that
+/// leads it is not connected, so that case is not logged at INFO.
 pub fn log(
     event: &EngineEvent,
     status: &Mutex<Observations>,
@@ -243,7 +245,7 @@ pub fn log(
     }
 }
 
-/// Returns the code and message of the ledger's rejection, if there is one, for use as log fields.
+/// If the slashing protection database (the ledger) refused a signature, returns the rejection's code and message, for use as log fields.
 fn of_ledger(rejection: Option<&Rejection>) -> (Option<&'static str>, Option<String>) {
     (rejection.map(Rejection::code), rejection.map(Rejection::to_string))
 }

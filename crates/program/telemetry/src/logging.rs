@@ -38,7 +38,7 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 /// The destinations of the log once it has started: standard error, and perhaps a file.
 static OUTPUTS: OnceLock<Vec<Arc<Output>>> = OnceLock::new();
 
-/// The log's file and format, which may be known before the log starts.
+/// The log file's path and format. They can be set before logging is initialised, so that an early fatal error still reaches the file.
 static FILE: OnceLock<(PathBuf, Format)> = OnceLock::new();
 
 /// The format of log lines.
@@ -90,8 +90,10 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Returns and resets the numbers of warnings and errors logged since the last call, keyed by the lines' `topic` field. The process
-    /// that holds the key shares sends them to the sandboxed node, which serves the metrics.
+    /// Returns and resets the `[warnings, errors]` counts since the last call, keyed by the log lines' `topic` field, which names the
+    /// subsystem.
+    ///
+    /// A sandboxed node runs as two processes. The one that holds the key shares sends these counts to the other, which serves the metrics.
     pub fn take_new_counts(&self) -> BTreeMap<String, [u64; 2]> {
         std::mem::take(&mut self.new_counts.lock())
     }
@@ -181,8 +183,8 @@ pub fn flush() {
     }
 }
 
-/// Sets the log file for the process's exit message, so that [`last_words`] can write it there even if logging has not started. Only the
-/// first call has an effect.
+/// Sets the log file to which [`last_words`] writes why the process is exiting. This lets that message reach the file even if logging has
+/// not started. Only the first call has an effect.
 pub fn name_file(path: &Path, format: Format) {
     FILE.get_or_init(|| (path.to_owned(), format));
 }
@@ -225,8 +227,8 @@ fn timestamp() -> String {
     time
 }
 
-/// Maps a crate name in a log filter to the other crates and modules that the filter also covers. For example, `node=debug` also applies to
-/// `store`.
+/// Maps a crate name to the other crates and modules that count as its parts in a log filter, and so get the same log level. For example,
+/// `node=debug` also applies to `store`.
 const PARTS: [(&str, &[&str]); 3] = [
     ("node", &["store", "telemetry", "setup", "signer::signers", "net::peers", "custody::ledger_thread"]),
     ("store", &["custody::ledger_thread"]),

@@ -125,8 +125,9 @@ fn counts_from(spec: &Spec, duty: Duty) -> Time {
     Time(spec.slot_start_ns(duty.slot).saturating_add(due_ns))
 }
 
-/// Returns a duty's delay in seconds, measured from its due time or the start of its slot (see `counts_from`). Returns 0 if a head event
-/// started the duty early.
+/// Returns a duty's delay at `now`, in seconds. For attestations, aggregates and sync contributions, it is measured from the point in the
+/// slot at which they are due. For other duties, it is measured from the start of the slot. Returns 0 if the duty is early, as when a head
+/// event started it.
 fn delay_s(spec: &Spec, duty: Duty, now: Time) -> f64 {
     now.0.saturating_sub(counts_from(spec, duty).0).max(0) as f64 / 1e9
 }
@@ -295,15 +296,16 @@ impl Metrics {
         self.readyz.set(code);
     }
 
-    /// Increments the metric for unfair leader rotation in consensus. Nodes should take turns to lead block proposals. Call this when
-    /// `leader` has led a block in another node's turn, and has recently led clearly more blocks than it had turns (see
-    /// `LeaderShare::if_skewed`).
+    /// Increments the metric for a node that leads consensus on too many block proposals.
+    ///
+    /// Each block has a scheduled leader, but another node can take over. Call this when `leader` has just taken over a block, and has
+    /// recently led clearly more blocks than it was scheduled for (see `LeaderShare::if_skewed`).
     pub fn skewed_share(&self, leader: qbft::PeerIndex) {
         self.consensus.count_skewed_share(leader);
     }
 
-    /// Sets whether the node is refusing to sign blocks and attestations. For example, it refuses while its slashing protection database
-    /// may be missing recent signatures, or if another process was already running with the same node key.
+    /// Sets the gauge that shows whether the node is refusing to sign blocks and attestations. The node refuses, for example, while its
+    /// slashing protection database may be missing recent signatures, or if it is a second running instance of the same node.
     pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
     }
@@ -346,7 +348,8 @@ impl Metrics {
         self.clock_drift.set(drift_ns as f64 / 1e9);
     }
 
-    /// Records that a beacon node accepted a duty's publication.
+    /// Records that a beacon node accepted the signed message for `duty`, such as an attestation or block. Updates the broadcast count and
+    /// delay metrics.
     pub fn published(&self, duty: Duty, spec: &Spec, now: Time) {
         let label = of(duty);
         self.broadcasts.get_or_create(&label).inc();

@@ -77,12 +77,15 @@ impl Endpoint {
         Endpoint { pages, begin, shutdown, task }
     }
 
-    /// Shows that the node is ready, but cannot sign until its key shares become active. `time` is when they do, in Unix seconds.
+    /// Makes the node's startup page show when it will begin attesting. Use this if the node is ready, but its new key shares may not sign
+    /// until `time`, in Unix seconds.
     pub fn show_begin(&self, time: u64) {
         *self.begin.lock() = Some(cluster::utc_time(time));
     }
 
-    /// Runs the node's health checks periodically until shutdown.
+    /// Spawns a task that runs the node's health checks periodically until shutdown. The checks read the metrics from `monitor`, the peer
+    /// connections from `host` and the beacon nodes' state from `client`. `wants_builders` says whether the node requests blocks from
+    /// builders.
     pub fn check_health(&self, monitor: Monitor, host: net::Host, client: Client, wants_builders: bool) {
         let health = monitor.health.clone();
         let read = move || monitor.metrics.read(monitor.readiness(), &host, &client, wants_builders);
@@ -108,7 +111,7 @@ impl Endpoint {
 /// The data that a running node shares with monitoring.
 #[derive(Clone, Default)]
 pub struct NodeData {
-    /// The node's observations, from which its status is diagnosed.
+    /// The latest observed state of this node, its peers and its beacon nodes, from which the node's status is diagnosed.
     pub observations: Arc<Mutex<Observations>>,
     /// The latest earnings of the node's validators.
     pub earnings: Arc<earnings::Latest>,

@@ -19,7 +19,8 @@ use crate::{Client, Failure, Node};
 /// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::attesting";
 
-/// How long less urgent duties wait for the attestations. Signing for a large sync committee would otherwise keep every CPU busy.
+/// The longest time that a less urgent duty, once ready to sign, waits for the slot's attestations to finish. Signing for a large sync
+/// committee would otherwise keep every CPU busy.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// The number of slots for which the node serves an attestation's data: its own slot and the next one.

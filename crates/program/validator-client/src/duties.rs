@@ -146,7 +146,8 @@ impl Duties {
         }
     }
 
-    /// Returns true once a request for the epoch's combined selection proofs has succeeded. Some attesters may still have no proof.
+    /// Returns true once the node has returned aggregator selection proofs for `epoch`, combined from the cluster's partial signatures.
+    /// They are requested in batches, and one successful batch is enough, so some attesters may still have no proof.
     pub fn has_selections(&self, epoch: Epoch) -> bool {
         self.known().selections.contains_key(&epoch)
     }

@@ -13,7 +13,8 @@ pub enum Failure {
     /// The node returned an error: it had no data for the client to sign, or it rejected the client's signed message.
     #[error("the node rejected the request: {0}")]
     Node(ApiError),
-    /// The node found that a signature does not match its key share.
+    /// The Phalanx node rejected a partial signature from the signer, because it does not verify against the public key of this operator's
+    /// key share.
     #[error(
         "the signer returned a signature that does not match this node's key share: check its keystores and network setting"
     )]
@@ -24,7 +25,7 @@ pub enum Failure {
     /// The slashing ledger does not permit the signature.
     #[error("slashing protection blocked the signature: {0}")]
     Ledger(Rejection),
-    /// The head is optimistic, so no sync committee duty is signed.
+    /// The beacon node's head is optimistic: its execution client has not verified it yet. So no sync committee duty is signed.
     #[error("{}", Reason::HeadOptimistic.text())]
     HeadOptimistic,
     /// No beacon node reported the head in time.

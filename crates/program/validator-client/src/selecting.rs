@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 use crate::signing::for_each_batch;
 use crate::{Attesters, Client, Failure, Node};
 
-/// The number of slots for which the selected sync committee contributors are kept.
+/// The maximum number of slots for which `Contributors` caches the sync committee aggregators that were selected in advance. The oldest
+/// slot is evicted first.
 const KEPT: usize = 4;
 
 /// The maximum number of attester selection proofs per request. The node needs about 2 kB for each while it processes them.
@@ -34,8 +35,8 @@ pub(crate) struct Contributor {
 
 pub(crate) type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
 
-/// The sync committee aggregators for upcoming slots, selected in advance. Each slot's entry also holds the sync committee duties on which
-/// the selection was based.
+/// A cache of which of this client's validators will aggregate sync committee messages in upcoming slots. Each slot's entry also holds the
+/// committee assignments (`SyncDuty`) from which it was computed, so that it can be discarded if they change.
 #[derive(Debug, Default)]
 pub(crate) struct Contributors(Mutex<BTreeMap<Slot, (Vec<SyncDuty>, BySubcommittee)>>);
 
@@ -57,11 +58,13 @@ impl Contributors {
 }
 
 impl<N: Node> Client<N> {
-    /// Determines which of an epoch's attesters aggregate. Call this when the attester duties become known or change. Returns true if the
-    /// node returned a combined selection proof for every attester.
+    /// Determines which of an epoch's attesters are aggregators. Call this when the attester duties become known or change.
+    ///
+    /// The client submits partial selection proofs, and the Phalanx node combines them with those of its peers. Returns true if it returned
+    /// a full proof for every attester.
     ///
     /// # Errors
-    /// The node returned no combined selection proofs.
+    /// The Phalanx node returned no full selection proofs.
     pub async fn select_attesters(&self, epoch: Epoch) -> Result<bool, Failure> {
         self.select_among(epoch, self.duties.attesters_with(epoch, |_| true)).await
     }
@@ -97,13 +100,13 @@ impl<N: Node> Client<N> {
         Ok(proofs == duties.len())
     }
 
-    /// Signs the selection proofs for `duties`, one chunk of an epoch's attesters, and stores the combined proofs as they arrive.
+    /// Obtains the selection proofs for `duties`, which are some of an epoch's attester duties. Signs each proof with a key share, has the
+    /// node combine it with the peers' partial signatures, and stores the result.
     ///
-    /// The signer may return its signatures in several batches. The result has one entry per batch: how many of its proofs were combined
-    /// with the peers' partial signatures, or the failure.
+    /// Returns one entry per batch of signatures from the signer: the number of proofs combined, or the failure.
     ///
-    /// All chunks share the mutex `turn`, so that they start signing one after another. A chunk releases it when its first batch is signed,
-    /// so the chunks wait for the peers concurrently.
+    /// Concurrent calls share the mutex `turn`, so that they start signing one after another. Each holds it only until its first batch is
+    /// signed, so the calls still wait for the peers in parallel.
     async fn select_part(
         &self,
         epoch: Epoch,
@@ -143,8 +146,10 @@ impl<N: Node> Client<N> {
         }
     }
 
-    /// Determines which sync committee members are aggregators in a slot. The returned flag is true if the Phalanx node returned a combined
-    /// selection proof for every member. Fails if the node does not respond by the end of the slot.
+    /// Determines which sync committee members are aggregators in a slot.
+    ///
+    /// The client submits partial selection proofs to its Phalanx node, which combines them with those of its peers. The returned `bool` is
+    /// true if a full proof came back for every member. Fails if the node does not respond by the end of the slot.
     pub(crate) async fn select_members(
         &self,
         slot: Slot,

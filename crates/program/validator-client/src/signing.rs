@@ -25,10 +25,11 @@ pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
 /// The validator client's interface to the slashing ledger.
 pub trait Permits: Send + Sync + fmt::Debug {
-    /// Returns the slashing protection database's permission to sign the messages in `request`.
+    /// Asks the slashing protection database for permission to sign the messages in `request`.
     ///
-    /// The caller must check which messages the permit covers. It covers only those that the database has recorded, and omitting any other
-    /// message is not an error. Some implementations record new messages in this call, while others only look up existing records.
+    /// `Ok` does not mean that all of them may be signed. The permission covers only those that the database has recorded, so the caller
+    /// must check each message against it. Some implementations record new messages in this call, while others only look up existing
+    /// records.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
     /// Signs messages that the slashing protection database has already recorded. Returns the signatures by validator, omitting messages
@@ -45,7 +46,7 @@ pub trait Permits: Send + Sync + fmt::Debug {
 }
 
 impl<N: Node> Client<N> {
-    /// Whether the signer has a share of the validator.
+    /// Whether the validator `pubkey` is in `own`, the set of validators for which the signer holds a key share.
     pub(crate) fn has_share(&self, own: &BTreeSet<GroupKey>, pubkey: &PublicKeyBytes) -> bool {
         own.contains(&GroupKey(*pubkey))
     }
@@ -127,7 +128,7 @@ impl<N: Node> Client<N> {
         Ok(batches)
     }
 
-    /// Requests a permit from the ledger, and passes the permitted messages to the signer.
+    /// Requests the slashing protection database's permission (a permit) to sign `messages`, and passes the permitted ones to the signer.
     async fn sign_with_permit(
         &self,
         duty: DutyId,
@@ -148,7 +149,7 @@ impl<N: Node> Client<N> {
     }
 
     /// Returns the signer's deadline for a duty, normally the end of its slot. An attestation still earns rewards after its slot, so its
-    /// signer always gets at least half a slot.
+    /// deadline is always at least half a slot from now.
     fn deadline_of(&self, duty: DutyId) -> Instant {
         let half_slot = Duration::from_millis(self.parts.spec.slot_duration_ms / 2);
         match duty.kind {

@@ -17,8 +17,9 @@ use crate::{Client, Failure, Node, QUIET_PART};
 const LOG_TARGET: &str = "validator::sync_committee";
 
 impl<N: Node> Client<N> {
-    /// Performs one slot's sync committee duties, as [`Client::run`] does in every slot: signs the head with every member, and contributes
-    /// with those that were selected. Each signature waits for a verified head, at most until the slot ends.
+    /// Performs one slot's sync committee duties, as [`Client::run`] does in every slot. Each of this client's committee members signs the
+    /// head, and those selected as aggregators also sign a contribution. Signing waits until the execution client has verified the head, at
+    /// most until the slot ends.
     pub async fn serve_sync_committee(self: Arc<Self>, slot: Slot) {
         join(serve_now(&self, slot), select_ahead(&self, slot)).await;
     }

@@ -12,10 +12,10 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The number base in which the random scalars for batch verification are written.
+/// Batch verification multiplies each signature by a random scalar. This is the number base in which those scalars are written.
 ///
-/// Each digit position costs one batched subgroup check, which misses a bad signature with probability at most 1/13. A larger base would
-/// not improve those odds, because 13 is a prime factor of the G2 cofactor. The module docs give the details.
+/// Instead of a subgroup check per signature, the batch needs one per digit of the scalars. Each check misses a bad signature with
+/// probability at most 1/13. A larger base would not improve on that, because 13 is the smallest prime factor of the G2 cofactor.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -27,17 +27,20 @@ const PLACES: usize = 18;
 pub(super) struct Factor([i8; PLACES]);
 
 impl Factor {
-    /// The number of bits in the absolute value of a `Factor`, the random scalar that multiplies one signature of a batch.
+    /// The number of bits needed for the absolute value of a `Factor`, the signed random scalar that multiplies one signature of a batch.
+    /// Its 18 signed base-13 digits give a magnitude below 13¹⁸ / 2, which fits in 66 bits.
     pub(super) const BITS: usize = 66;
 
-    /// Builds the random scalar that multiplies one signature in batch verification. Calls `next_value` once per digit, lowest digit first.
+    /// Builds the random scalar that multiplies one signature in batch verification. The scalar is written in base 13 (`BASE`), with digits
+    /// from −6 to 6.
     ///
-    /// `next_value` must return random values in `0..BASE`. Each is shifted down to give a signed digit, centred on zero.
+    /// `next_value` is called once per digit, lowest first, and must return a random value from 0 to 12. The digit is that value minus 6.
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
 
-    /// Returns `(is_negative, magnitude)`. The magnitude is the factor's absolute value, in little-endian bytes.
+    /// Returns `(is_negative, magnitude)` for this random batch verification scalar. The magnitude is its absolute value, in little-endian
+    /// bytes.
     pub(super) fn sign_and_magnitude(&self) -> (bool, [u8; Factor::BITS.div_ceil(8)]) {
         let mut value: i128 = 0;
         for digit in self.0.iter().rev() {
@@ -75,8 +78,10 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Returns the sum of `signatures`, each multiplied by one digit of its random factor: the digit at position `place`. The caller checks
-/// this one sum for subgroup membership, instead of each signature.
+/// Returns a weighted sum of `signatures`, so that one subgroup check can cover the whole batch.
+///
+/// Each signature has a random scalar in `factors`, stored as base-13 digits. The signature's weight is that scalar's digit at index
+/// `place`.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

@@ -192,7 +192,8 @@ fn errors_cancel_out_only_for_a_known_seed() {
     }
 }
 
-/// Each of the 64 bits is set in about half of the coefficients.
+/// Batch verification multiplies each signature by a random 64-bit coefficient. Checks that each bit is set in about half of these
+/// coefficients.
 #[test]
 fn coefficients_have_all_their_bits() {
     const COUNT: usize = 4_000;

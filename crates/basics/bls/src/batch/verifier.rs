@@ -183,7 +183,8 @@ impl<'a> Verifier<'a> {
         pairings_match(&[self.hashes[entry.message]], &[entry.key.into()], &entry.signature.into())
     }
 
-    /// Whether a random linear combination of the entries verifies. `coefficients` has `COEFFICIENT_BYTES` random bytes for each entry.
+    /// Whether a random linear combination of the signatures in `entries` verifies against their keys and messages. `coefficients` has
+    /// `COEFFICIENT_BYTES` random bytes for each entry.
     fn combination_holds(&self, entries: &[Entry], coefficients: &[u8]) -> bool {
         let bits = COEFFICIENT_BYTES * 8;
         let signature_sum = signatures(entries).mult(coefficients, bits);
@@ -240,7 +241,8 @@ impl<C: Curve> Terms<C> {
         self.1.extend_from_slice(scalar);
     }
 
-    /// Returns each point with its scalar as an integer. Each stored scalar takes `scalar_length` bytes.
+    /// Returns the terms of the sum Σ scalarᵢ·pointᵢ as `(point, scalar)` pairs. The scalars are decoded from little-endian integers of
+    /// `scalar_length` bytes each.
     fn pairs(&self, scalar_length: usize) -> Vec<(C::Affine, u128)> {
         let Terms(points, scalar_bytes) = self;
         let from_little_endian =

@@ -21,7 +21,8 @@ use crate::ShareIndex;
 use crate::batch::Entry;
 use crate::signature::is_identity;
 
-/// The location of a partial signature: the index of its task, and its index within that task.
+/// The location of a partial signature in a batch: the index of its item (one validator's message), and its index among that item's partial
+/// signatures.
 type Location = (usize, usize);
 
 impl Combination<'_> {
@@ -74,11 +75,11 @@ impl Combination<'_> {
         }
     }
 
-    /// Groups the partial signatures that have not been verified yet by the key share that made them. `tasks` holds indices into
-    /// `self.tasks`, where each task is one validator's message with its partial signatures.
+    /// Groups the unverified partial signatures by the key share that made them. `tasks` selects the batch items to cover, as indices into
+    /// `self.tasks`. Each item is one validator's message with its partial signatures.
     ///
-    /// A task may have several signatures from the same share, and these go into separate groups. The key `(share, 0)` collects each task's
-    /// first signature from that share, `(share, 1)` its second, and so on.
+    /// If an item has several signatures that claim to be from the same share, they go into separate groups. The key `(share, 0)` collects
+    /// each item's first signature from that share, `(share, 1)` its second, and so on.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {
@@ -95,9 +96,10 @@ impl Combination<'_> {
         groups
     }
 
-    /// Marks a partial signature as bad if it is outside the subgroup, or if its share has no public key.
+    /// Marks each partial signature at `locations` as bad if it fails the BLS subgroup check, or if its share has no public key.
     ///
-    /// Returns the remaining signatures in two parallel lists: their locations, and their entries for the verifier.
+    /// Returns the remaining signatures in two parallel lists: where each is in the batch, and the key, message and signature needed to
+    /// verify it.
     fn reject_unusable(&mut self, locations: &[Location]) -> (Vec<Location>, Vec<Entry>) {
         let mut usable_locations = Vec::with_capacity(locations.len());
         let mut entries = Vec::with_capacity(locations.len());

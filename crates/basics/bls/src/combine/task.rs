@@ -74,14 +74,14 @@ impl<'a> Task<'a> {
         Some(Entry { key, message: self.message, signature: *signature.point() })
     }
 
-    /// Returns the indices in `partials` of the signatures that may or may not be valid, because they were verified in a batch that failed.
-    /// They have already passed the BLS subgroup check.
+    /// Returns the indices in `self.partials` of the suspect partial signatures. A suspect was in a batch that failed verification, but is
+    /// not yet known to be invalid itself. It has already passed the BLS subgroup check.
     pub(super) fn suspects(&self) -> Vec<usize> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }
 
-    /// Marks each suspect partial signature as good or bad, without a pairing. The task must already have `threshold` good partial
-    /// signatures, which determine a polynomial. A suspect is good if it lies on that polynomial.
+    /// Marks as good or bad each partial signature that was in a failed batch (a suspect), without a pairing. The message must already have
+    /// `threshold` good partial signatures, which determine a polynomial. A suspect is good if it lies on that polynomial.
     pub(super) fn verify_suspects(&mut self, threshold: usize) {
         let mut good_shares = self.shares_with(PartialStatus::Good);
         good_shares.truncate(threshold);

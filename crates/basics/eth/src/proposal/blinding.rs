@@ -39,10 +39,11 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// Returns the block without its payload and blobs, which stay with the calling node. `is_payload_held` is true for the result.
+    /// Returns a copy of this locally built block without its payload and blobs. The copy has `is_payload_held` set, which means that a
+    /// cluster node has the payload, rather than an external builder.
     ///
-    /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the blobs and proofs do
-    /// not match the commitments in number. Blinding would hide such a defect from the nodes that validate the block.
+    /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the number of blobs or
+    /// proofs does not fit the commitments. Blinding would hide such a defect from the nodes that validate the block.
     pub fn blind(&self) -> Option<Proposal> {
         if self.blinded() || !self.has_payload() || !self.blobs_fit() || self.parts.lacks_blobs {
             return None;
@@ -131,10 +132,11 @@ impl Proposal {
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Returns true if `self` is a locally built block whose payload was removed by `Proposal::blind`, and `whole` is the same block with
-    /// its payload. Always false for a block from an external builder.
+    /// Returns true if `self` is the full block `whole` with its payload removed by `Proposal::blind`. False if an external builder
+    /// supplied `self`, because no cluster node holds that payload.
     ///
-    /// From Gloas on, the two must also agree on the payload envelope's root, its fee recipient, and whether it has transactions.
+    /// The block roots must match. From Gloas on, the payload is not part of the block, so the payload envelopes must match too: in root,
+    /// fee recipient, and whether they have transactions.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -27,7 +27,8 @@ const SIGNED: u32 = 100;
 /// block, the KZG proofs and the blobs.
 pub(super) const CONTENTS: u32 = 12;
 
-/// Adds the signature to the SSZ of a valid proposal.
+/// Converts the SSZ of a valid unsigned proposal into the SSZ of the signed one, by inserting `signature`. The inverse of `open`. `blinded`
+/// is true if `unsigned` is a block alone, and false if it is a `BlockContents` with proofs and blobs.
 pub(super) fn close(blinded: bool, unsigned: &[u8], signature: &SignatureBytes) -> Vec<u8> {
     let mut signed = Vec::with_capacity(unsigned.len() + SIGNED as usize);
     let mut block = unsigned;

@@ -8,7 +8,8 @@ use crate::{Container, DecodeError, Preset};
 /// A table of the decoding and encoding functions for one [`ProposalContainer`] type.
 #[derive(Clone, Copy)]
 pub(super) struct Layout {
-    /// Validates a proposal's SSZ, and extracts the fields that are read before signing.
+    /// Validates a proposal's SSZ, and extracts the fields that the node inspects before it signs, such as the header and the fee
+    /// recipient.
     pub(super) decode: fn(&[u8]) -> Result<ProposalParts, DecodeError>,
     /// Converts an unsigned proposal from JSON to SSZ, and extracts its fields.
     pub(super) from_json: fn(&[u8]) -> Result<Checked, DecodeError>,

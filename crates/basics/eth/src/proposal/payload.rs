@@ -63,7 +63,8 @@ impl PayloadSignature {
         Ok(PayloadSignature::of(&signed))
     }
 
-    /// Extracts the signature from a signed payload's Beacon API JSON. Expects the same containers as `from_ssz`.
+    /// Extracts the signature from a signed payload's Beacon API JSON. The JSON must be a `SignedExecutionPayloadEnvelopeContents` if
+    /// `with_blobs` is set, and a `SignedExecutionPayloadEnvelope` otherwise.
     ///
     /// # Errors
     /// The JSON is invalid.
@@ -158,8 +159,8 @@ impl OwnPayload {
         self.block_root
     }
 
-    /// Whether all of the payload's blobs are included. A beacon node accepts a payload without its blobs only if it built the payload
-    /// itself.
+    /// Whether `self` holds all of the payload's blobs as well as the payload. A beacon node accepts a payload without its blobs only if it
+    /// built the payload itself.
     pub fn has_blobs(&self) -> bool {
         self.has_blobs
     }

@@ -126,7 +126,8 @@ impl SpecFields<'_> {
         Ok(ScheduledFork { epoch, version, fork })
     }
 
-    /// Returns the first scheduled fork with an unknown name, or the first change of the slot duration if that is earlier.
+    /// Returns the earliest scheduled upgrade that this release cannot follow: a fork with an unknown name, or a change of the slot
+    /// duration. The latter is reported as a fork named `new_slot_duration`.
     fn newer_fork(&self) -> Result<Option<NewerFork>, SpecError> {
         let change = self.slot_duration_change()?;
         let mut first = change.map(|epoch| NewerFork { epoch, name: "new_slot_duration".to_owned() });
@@ -163,8 +164,8 @@ impl SpecFields<'_> {
         Ok(entries)
     }
 
-    /// Returns the first epoch at which `SLOT_DURATION_SCHEDULE` changes slot timing. Phalanx assumes a single slot duration since genesis.
-    /// A first entry that repeats that duration is not a change.
+    /// Returns the first epoch at which `SLOT_DURATION_SCHEDULE` changes the slot duration, if any. Phalanx assumes that the duration has
+    /// been constant since genesis. The schedule's first entry is ignored if it only restates the chain's configured duration.
     fn slot_duration_change(&self) -> Result<Option<Epoch>, SpecError> {
         let entries = self.slot_durations()?;
         let duration_ms = self.slot_duration_ms()?;

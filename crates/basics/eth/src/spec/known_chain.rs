@@ -19,11 +19,11 @@ pub struct KnownChain {
     pub spec: Spec,
     /// A finalized epoch. Forks up to this epoch are permanent: no beacon node's configuration can add, move or remove one.
     ///
-    /// The current epoch would not work as this limit. A beacon node that is upgraded late first reports a fork after the fork has
-    /// activated, and this node must still accept that fork.
+    /// Using the current epoch would be too strict. If a beacon node is upgraded only after a fork has activated, it starts to report a new
+    /// fork with a past epoch. This node must still be able to accept that fork.
     pub settled: Epoch,
-    /// The forks that each main (non-backup) beacon node has scheduled, oldest first. Covers only forks that are not final yet: those after
-    /// the finalized epoch `self.settled`.
+    /// The forks that each of this node's beacon nodes has scheduled, excluding backup beacon nodes. Covers only forks after the finalized
+    /// epoch `self.settled`. Each beacon node's entries are in the order in which it last reported them.
     pub announcements: Vec<Announcement>,
 }
 
@@ -58,17 +58,19 @@ impl Spec {
 }
 
 impl KnownChain {
-    /// Starts from the chain configuration `spec`, and treats its forks up to the epoch `settled` as permanent. No beacon node's fork
-    /// schedule is recorded yet.
+    /// Creates this node's record of the chain's constants and fork schedule, starting from `spec`.
+    ///
+    /// `settled` is a finalized epoch. A configuration that a beacon node reports later is rejected if its forks up to that epoch differ
+    /// from those in `spec`.
     pub fn new(spec: Spec, settled: Epoch) -> KnownChain {
         KnownChain { spec, settled, announcements: Vec::new() }
     }
 
-    /// Records which forks each beacon node has scheduled, and which it has since cancelled or rescheduled. Returns true if anything
-    /// changed.
+    /// Records which forks each beacon node has scheduled. If it no longer reports a fork recorded earlier, that fork is marked as
+    /// cancelled or rescheduled. Returns true if anything changed.
     ///
-    /// `names` lists this node's beacon nodes in order of preference, excluding those configured as backups. `main[i]` is the configuration
-    /// reported by `names[i]`, or `None` if it did not respond.
+    /// `names` lists this node's main beacon nodes (not the backup ones) in order of preference. `main[i]` is the configuration reported by
+    /// `names[i]`, or `None` if it did not respond.
     pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
         let mut received = Vec::new();
         for (name, reported) in names.iter().zip(main) {
@@ -88,14 +90,14 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses which beacon node's chain configuration to use in the current epoch, `present`. Returns `None` if no usable configuration
-    /// matches this chain.
+    /// Chooses one of the beacon nodes' chain configurations for the current epoch, `present`. Call [`record_forks`](Self::record_forks)
+    /// first, to detect cancelled or rescheduled forks.
     ///
-    /// `names` lists the main beacon nodes (not the backups) in order of preference. `main[i]` is the configuration from `names[i]`, or
-    /// `None` if it did not respond.
+    /// `names` lists the primary beacon nodes, without fallbacks, in order of preference. `main[i]` is the configuration from `names[i]`,
+    /// or `None` if it did not respond.
     ///
-    /// Configurations that still list a cancelled or rescheduled fork are ignored. Call [`record_forks`](Self::record_forks) first, because
-    /// it detects those forks. Among the rest, [`KnownChain::follow_at_start`] prefers the newest fork schedule.
+    /// A configuration is ignored if it belongs to another chain, or has a fork at an epoch for which that fork is no longer planned.
+    /// [`KnownChain::follow_at_start`] chooses among the rest. Returns `None` if none is left.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -103,10 +105,11 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// Whether the chain configuration `spec` still lists a fork that has been cancelled or rescheduled.
+    /// Whether the chain configuration `spec` is outdated, because it has a fork that beacon nodes once scheduled and have since cancelled
+    /// or moved.
     ///
-    /// `names` lists this node's main beacon nodes, the preferred one first. A cancellation or new date counts only if it comes from the
-    /// preferred beacon node or from a majority. Any other beacon node that drops a fork may just have been downgraded.
+    /// `names` lists this node's main beacon nodes in order of preference. The first of them, or a majority, must have withdrawn the fork.
+    /// A minority of the others may just have been downgraded.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -133,12 +136,12 @@ impl KnownChain {
     /// Chooses the chain configuration to use in the current epoch, `present`. `main` holds the configurations of the beacon nodes that are
     /// trusted to announce forks, in order of preference, with `None` for one that did not respond.
     ///
-    /// A configuration is valid if it has this chain's constants and finalized forks (see `admit`). Returns `None` if none is valid.
-    /// Otherwise, the forks are chosen as follows:
+    /// Ignores configurations that differ from this chain in their constants or finalized forks (see `admit`), and returns `None` if that
+    /// leaves none. Otherwise:
     ///
-    /// - Forks up to `present`: those in `self.spec` are kept if any valid configuration agrees with them. If none does, they come from the
-    ///   first valid configuration.
-    /// - Future forks: a schedule that adds a fork wins over one that omits it, because beacon nodes are upgraded one at a time.
+    /// - For forks up to `present`, keeps the schedule in `self.spec` if any beacon node agrees with it. If none does, follows the most
+    ///   preferred beacon node.
+    /// - For future forks, prefers a schedule that has a fork over one that omits it, because beacon nodes are upgraded one at a time.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
         let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
@@ -154,11 +157,12 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Chooses the chain configuration to use at startup. `main` holds the beacon nodes' configurations, the preferred one first.
+    /// Chooses the chain configuration to use at startup. `main` holds the beacon nodes' configurations, the preferred one first. Returns
+    /// `None` if none of them matches this chain.
     ///
-    /// The stored configuration may be missing a fork that has already activated. If the preferred beacon node only adds a fork that this
-    /// release knows, its schedule is adopted, even if other beacon nodes still report the old one. In all other respects, this works like
-    /// `KnownChain::follow`.
+    /// `KnownChain::follow` keeps the stored schedule of past forks as long as any beacon node agrees with it. This makes one exception,
+    /// because the stored schedule may lack a fork that has already activated. If the preferred beacon node has all the stored forks plus
+    /// one that this release supports, its schedule wins.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -172,11 +176,11 @@ impl KnownChain {
         }
     }
 
-    /// Makes the fork schedule permanent up to the `finalized` epoch, but not beyond the current epoch, `present`. That limit is stored in
-    /// `self.settled`. A beacon node that reports different forks up to it is rejected from then on.
+    /// Makes the fork schedule permanent up to the epoch `finalized`, or the current epoch, `present`, if that is earlier. From then on, a
+    /// beacon node that reports different forks for those epochs is rejected.
     ///
-    /// Stops before the epoch of any fork that this release does not know, so that a later release can still learn that fork from the
-    /// beacon nodes.
+    /// If the schedule has a fork that this release does not support, only the epochs before that fork become permanent. A later release
+    /// can then still learn the fork from the beacon nodes.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));

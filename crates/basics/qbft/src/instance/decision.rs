@@ -31,7 +31,8 @@ impl Instance {
         true
     }
 
-    /// Adopts a peer's decision. The round of that decision is unknown, so the current round is reported.
+    /// Adopts the value that a peer has decided. The round of that decision is unknown, so `Output::Decide` carries this node's current
+    /// round instead.
     pub(super) fn follow(&mut self, value: Hash, out: &mut Vec<Output>) {
         if self.started && !self.decided {
             self.decide(value, self.round, out);

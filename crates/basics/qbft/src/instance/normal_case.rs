@@ -4,7 +4,8 @@ use super::{Instance, Prepared, Proposal, Verdict};
 use crate::{Cause, Draft, FaultKind, Kind, Message, Output, Round};
 
 impl Instance {
-    /// Stores the first justified proposal of the highest round. A different proposal for the same round is an equivocation.
+    /// Stores a justified proposal (PRE_PREPARE), unless one for the same or a later round is already stored. Fails with an equivocation if
+    /// the stored one is for the same round but a different value.
     pub(super) fn keep_pre_prepare(&mut self, message: &Message) -> Result<(), FaultKind> {
         let value = message.value.ok_or(FaultKind::NoValue)?;
         let round = message.round;
@@ -45,7 +46,8 @@ impl Instance {
         true
     }
 
-    /// Starts round 1 without a leader: broadcasts one PREPARE for this node's own value, once that value has passed validation.
+    /// Broadcasts one round 1 PREPARE for this node's own value, without waiting for a leader's proposal. Applies only if the caller has
+    /// set that value with `Input::PrepareOwn`, and has accepted it as valid.
     ///
     /// Nodes may then PREPARE different values. That is safe, because a Byzantine leader can cause the same situation, and QBFT tolerates
     /// it.
@@ -68,7 +70,8 @@ impl Instance {
         is_due
     }
 
-    /// Broadcasts a PREPARE for the current round's proposal once its value is accepted, at most once per round (algorithm 2:3).
+    /// Broadcasts a PREPARE for the current round's proposal once its value is accepted, at most once per round (IBFT paper, algorithm 2,
+    /// line 3).
     pub(super) fn upon_accepted_proposal(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(Proposal { round, value, .. }) = self.proposal.filter(|p| p.round == self.round) else {
             return false;
@@ -82,7 +85,7 @@ impl Instance {
     }
 
     /// Records the prepared round and value, and broadcasts a COMMIT, once a quorum has sent PREPAREs for one value in the current round
-    /// (algorithm 2:4–7).
+    /// (IBFT paper, algorithm 2, lines 4–7).
     ///
     /// This node need not have seen the proposal, because the quorum shows that honest peers accepted the value.
     pub(super) fn upon_quorum_of_prepares(&mut self, out: &mut Vec<Output>) -> bool {

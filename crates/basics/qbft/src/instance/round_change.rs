@@ -60,8 +60,9 @@ impl Instance {
     /// Returns the value that this node may propose in the current round, with its justification.
     ///
     /// In round 1, that is this node's own value. Later rounds need a quorum of ROUND_CHANGEs. If any of them has a prepared value, the one
-    /// with the highest prepared round is chosen, because it may have been decided. Otherwise this node's own value is chosen. Each
-    /// ROUND_CHANGE was checked when it arrived, so any quorum satisfies JustifyRoundChange (algorithm 4:1).
+    /// with the highest prepared round is chosen, because it may have been decided. Otherwise this node's own value is chosen.
+    ///
+    /// Each ROUND_CHANGE was checked when it arrived, so any quorum satisfies `JustifyRoundChange` (IBFT paper, algorithm 4, line 1).
     fn choice(&self) -> Option<(Hash, Vec<Message>)> {
         if self.round == Round::FIRST {
             return Some((self.input?, Vec::new()));

@@ -13,11 +13,12 @@ impl Instance {
         Some(self.wishes[usize::from(self.me.0)]).filter(|wish| *wish > self.round && !self.decided)
     }
 
-    /// Handles a request by the node `from` to move to `round` without waiting for the round timer.
+    /// Handles a request by the node `from` to move to `round` without waiting for the round timer. The move happens only once a quorum has
+    /// requested it.
     ///
-    /// - If `from` is this node, the request is sent to the peers.
-    /// - If `from` is a peer, the request counts towards the quorum that a skip needs. If the instance has already decided, the peer is
-    ///   sent the proof of the decision instead.
+    /// - If `from` is this node, the caller is making a request of its own. It is counted, and sent to the peers.
+    /// - If `from` is a peer, its request is counted. If the instance has already decided, the peer is sent the proof of the decision
+    ///   instead.
     pub(super) fn receive_skip(&mut self, from: PeerIndex, round: Round, out: &mut Vec<Output>) {
         if !self.config.has(from) {
             return;
@@ -57,8 +58,8 @@ impl Instance {
         true
     }
 
-    /// Sends the proof of the decision to peers that may have missed it. These are the peers that have already asked to move to a round
-    /// after `decided`, with a ROUND_CHANGE or a SKIP message.
+    /// Sends the proof of the decision (a quorum of COMMITs) to peers that may have missed it. These are the peers that have already asked
+    /// to move to a round after `decided`, with a ROUND_CHANGE or with a request to end a round early (SKIP).
     pub(super) fn resend_to_skippers_after(&mut self, decided: Round, out: &mut Vec<Output>) {
         for (peer, wish) in (0..=u8::MAX).map(PeerIndex).zip(self.wishes.clone()) {
             if peer != self.me && wish > decided && self.resends.grant(peer, wish) {

@@ -6,7 +6,8 @@ use super::{Options, Randomness, timestamp};
 use crate::definition::{DefinitionCheck, MAX_VALIDATORS};
 use crate::{Addresses, Creator, Definition, Enr, Error, FormatVersion, OperatorEntry};
 
-/// The settings that a key ceremony's definition needs in addition to [`Options`].
+/// The extra settings for creating a cluster definition, the file that operators agree on before a key ceremony. [`Options`] holds the
+/// settings that every new cluster needs, with or without a key ceremony.
 #[derive(Clone, Debug)]
 pub struct DefinitionOptions {
     /// The version of the format: v1.10 or v1.11.
@@ -48,7 +49,8 @@ pub fn new_definition(
     Ok(definition)
 }
 
-/// Builds a v1.10 definition, leaving the creator and the hashes empty.
+/// Builds a cluster definition in file format v1.10. Leaves its hashes and its `creator` field (the author's wallet address and signature)
+/// empty.
 pub(super) fn define(
     options: &Options,
     validators: usize,

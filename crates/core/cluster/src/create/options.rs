@@ -15,7 +15,7 @@ pub const DEFAULT_GAS_LIMIT: u64 = 60_000_000;
 /// The smallest cluster that keeps signing while one node is offline. Tolerating a malicious node takes four nodes.
 const MIN_NODES: u8 = 3;
 
-/// The options of a new cluster.
+/// The settings for creating a cluster, such as its size, signing threshold, network and withdrawal addresses.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The cluster's name; may be empty.
@@ -82,8 +82,8 @@ impl Options {
         }
     }
 
-    /// Returns the signing threshold. An unset or zero threshold means the quorum. Fails unless the threshold is between the quorum and the
-    /// number of nodes.
+    /// Returns the signing threshold. The minimum is two thirds of the nodes, rounded up, which is also used if `self.threshold` is unset
+    /// or zero. Fails if the threshold is below that minimum or above the number of nodes.
     pub(super) fn threshold(&self) -> Result<u8, Error> {
         let nodes = usize::from(self.nodes);
         let minimum = qbft::minimum_threshold(nodes);

@@ -9,7 +9,8 @@ const KEY_ALGORITHMS: [&str; 3] = ["default", "frost", "pedersen"];
 /// The only consensus protocol that a cluster definition may name. A definition may also leave that field empty.
 const CONSENSUS_PROTOCOL: &str = "qbft";
 
-/// One check of a definition. Wallets' signatures are checked by [`Definition::check_signatures`].
+/// One of the validity checks for a cluster definition, the file that operators agree on before a key ceremony. The creator's and
+/// operators' Ethereum wallet signatures are checked separately, by [`Definition::check_signatures`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DefinitionCheck {
     /// The stored hashes match the content.
@@ -28,7 +29,7 @@ pub enum DefinitionCheck {
 }
 
 impl DefinitionCheck {
-    /// All checks in order.
+    /// Every validity check for a cluster definition, in the order in which they are run.
     pub const ALL: [DefinitionCheck; 6] = [
         DefinitionCheck::Hashes,
         DefinitionCheck::Operators,

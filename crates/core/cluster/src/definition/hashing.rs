@@ -19,7 +19,7 @@ pub(crate) const MAX_DEPOSITS: usize = 256;
 const MAX_WALLET_SIGNATURES: usize = 32;
 const ADDRESS_LENGTH: usize = 20;
 
-/// The fields that a hash covers.
+/// Selects which of a cluster definition's two hashes to compute: `config_hash` or `definition_hash`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
     /// The configuration that operators sign: all fields except ENRs and signatures, which the operators add later, one by one.
@@ -78,7 +78,8 @@ impl Definition {
         Ok(Root(walker.root()))
     }
 
-    /// Hashes the fields of a v1.0 to v1.2 definition. Strings are hashed as written, without their lengths.
+    /// Adds the fields that `scope` covers to the hash, for definition file formats v1.0 to v1.2. These formats hash addresses and the fork
+    /// version as text, not as decoded bytes. Unlike in SSZ, a string's length is not mixed into the hash.
     fn put_texts(
         &self,
         addresses: &ValidatorAddresses,
@@ -242,8 +243,11 @@ fn put_address(
     walker.put_fixed(field, address.bytes(), ADDRESS_LENGTH)
 }
 
-/// Hashes a wallet signature: as is up to v1.4, and as exactly 65 bytes up to v1.10. Later versions hash a list of 65-byte signatures, to
-/// support smart-contract wallets with several owners.
+/// Adds a wallet signature to the hash. The encoding depends on the definition's file format version:
+///
+/// - Up to v1.4: the raw bytes, of any length.
+/// - v1.5 to v1.10: a fixed-size field of 65 bytes.
+/// - From v1.11: a list of 65-byte signatures, to support smart-contract wallets with several owners.
 fn put_signature(
     field: &'static str,
     signature: &[u8],

@@ -9,13 +9,14 @@ use crate::{Error, FormatVersion, Network, NodeKey, WalletSignature};
 /// A wallet signature that a definition requires: the expected signer, the message to sign, and the signature found in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalletClaim<'a> {
-    /// Which of the definition's signatures this is.
+    /// Which signature field of the cluster definition file this is: the creator's, or one of an operator's.
     pub what: WalletSignature,
-    /// The wallet that must sign. `None` if the definition does not specify one, which is an error.
+    /// The address of the wallet that must sign `message`. `None` if the cluster definition file has no address for this signer, which is
+    /// an error.
     pub wallet: Option<Address>,
     /// The EIP-712 message to sign.
     pub message: TypedMessage<'a>,
-    /// The signature in the file; empty if the wallet has not signed yet.
+    /// The wallet's signature over `message`, as found in the cluster definition file. Empty if the wallet has not signed yet.
     pub signature: &'a [u8],
 }
 
@@ -77,10 +78,10 @@ impl Definition {
         claims
     }
 
-    /// Stores a signature. This changes the definition's hash: see [`Definition::with_hashes`].
+    /// Stores a wallet signature in the field that `what` identifies. This changes the definition's hash: see [`Definition::with_hashes`].
     ///
     /// # Panics
-    /// If the definition has no operator at that position.
+    /// If `what` refers to an operator position that the definition does not have.
     pub fn put_signature(&mut self, what: WalletSignature, signature: Vec<u8>) {
         *match what {
             WalletSignature::Creator => &mut self.creator.config_signature,

@@ -19,8 +19,8 @@ const REGISTRATIONS_PER_BATCH: usize = 256;
 pub struct BatchContext<'a> {
     /// The thread pool on which the cluster lock's keys and signatures are verified.
     pub workers: &'a dyn Workers,
-    /// The seed for batch verification: cryptographically random bytes, generated after the lock was read. An attacker who can predict the
-    /// seed can craft an invalid lock that passes. With a random seed, an invalid lock passes with a probability of 1 in 2⁶⁴.
+    /// The seed for batch verification: cryptographically random bytes, generated after the cluster lock file was read. An attacker who can
+    /// predict the seed can craft an invalid file that passes. With a random seed, an invalid file passes with a probability of 1 in 2⁶⁴.
     pub seed: [u8; 32],
 }
 

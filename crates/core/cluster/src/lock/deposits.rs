@@ -1,4 +1,4 @@
-//! Verifies the deposits in a lock.
+//! Verifies the validators' signed deposit data in a cluster lock file.
 
 use eth::{DepositData, Hash32};
 
@@ -46,7 +46,7 @@ impl Lock {
     }
 }
 
-/// Returns true for the empty deposit that v1.6 and v1.7 files contain when a validator has none.
+/// Returns true for the empty deposit that cluster lock files in formats v1.6 and v1.7 contain when a validator has none.
 fn is_placeholder(deposit: &DepositData) -> bool {
     *deposit == DepositData::default()
 }

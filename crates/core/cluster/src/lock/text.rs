@@ -15,7 +15,7 @@ use crate::definition::{DefinitionText, read_all};
 use crate::encoding::ByteEncoding;
 use crate::{AddressText, Definition, Error, FormatVersion, GroupKey, ShareKey};
 
-/// The raw JSON form of a lock of any version, with byte fields still encoded as strings.
+/// The raw JSON form of a cluster lock file in any format version, with byte fields still encoded as strings.
 #[derive(Serialize, Deserialize)]
 pub(super) struct LockText {
     cluster_definition: DefinitionText,

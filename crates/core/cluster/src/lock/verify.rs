@@ -28,16 +28,18 @@ pub enum Check {
     WalletSignatures,
     /// Every operator has one share of each validator, no key occurs twice, and the share keys combine to the validators' group keys.
     Shares,
-    /// All shares signed the lock hash.
+    /// Checks that `signature_aggregate` combines a BLS signature from every key share. The signed message is `lock_hash`, the hash of the
+    /// cluster definition and the validators.
     SignatureAggregate,
-    /// The validators signed their builder registrations, which contain the definition's fee recipients.
+    /// Checks that each validator's builder registration is signed by that validator, and has the fee recipient from the cluster
+    /// definition.
     Registrations,
     /// All nodes signed the lock hash.
     NodeSignatures,
 }
 
 impl Check {
-    /// All checks in order.
+    /// Every check of a cluster lock, in the order in which `Lock::verify` runs them.
     pub const ALL: [Check; 7] = [
         Check::Hashes,
         Check::Threshold,
@@ -60,8 +62,8 @@ impl Lock {
         self.verify_where(|_| true)
     }
 
-    /// Like [`Lock::verify`], but without the wallets' signatures. The caller has checked those with an execution node,
-    /// which smart-contract wallets need.
+    /// Like [`Lock::verify`], but skips the signatures that the creator's and operators' Ethereum wallets made on the cluster definition.
+    /// The caller must check those itself with an execution node, which is needed to verify smart-contract wallets.
     ///
     /// # Errors
     /// The error of the first other check that fails.
@@ -81,10 +83,11 @@ impl Lock {
         self.run_checks(|check| checks.contains(&check), Some(context))
     }
 
-    /// Runs one check like [`Lock::check`], but on batches of validators.
+    /// Runs one check like [`Lock::check`], but faster: it verifies the keys and builder registrations of many validators at once, instead
+    /// of one by one.
     ///
     /// # Errors
-    /// The first problem that the check finds in the lock.
+    /// The first problem that the check finds in the cluster lock.
     pub fn check_batched(&self, check: Check, context: &BatchContext<'_>) -> Result<(), Error> {
         match check {
             Check::Registrations => self.check_registrations(Some(context)),
@@ -125,10 +128,10 @@ impl Lock {
         decoded.into_inner().unwrap_or_else(decode).0
     }
 
-    /// Runs one check, independently of the others.
+    /// Runs one validity check on this cluster lock, independently of the other checks.
     ///
     /// # Errors
-    /// The first problem that the check finds in the lock.
+    /// The first problem that the check finds in the cluster lock.
     pub fn check(&self, check: Check) -> Result<(), Error> {
         match check {
             Check::Hashes => self.check_hashes(),

@@ -7,7 +7,8 @@ use qbft::PeerIndex;
 /// This node's builder configuration, and how it differs from its peers'.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuilderStatus {
-    /// True if this node accepts builder blocks, but neither the cluster nor the node's settings list any builders to request bids from.
+    /// True if this node accepts builder blocks, but has no builders to request bids from. Neither the builder list shared by the cluster
+    /// nor this node's own settings name any.
     pub are_unlisted: bool,
     /// The peers that use or trust different builders than this node.
     pub differing: BTreeSet<PeerIndex>,
@@ -20,8 +21,8 @@ pub struct BuilderStatus {
     pub has_own_setting: bool,
     /// True if this node requests only locally built blocks.
     pub is_off: bool,
-    /// Whether each peer uses builders. A peer either sets this explicitly, or adopts the majority's setting. Omits peers that have not
-    /// reported yet.
+    /// Whether each peer uses builders. A peer that leaves `builder-api` unset enables builders once most operators have set it to `true`.
+    /// Omits peers that have not reported yet.
     pub peers: BTreeMap<PeerIndex, bool>,
 }
 

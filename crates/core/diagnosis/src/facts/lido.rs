@@ -13,7 +13,8 @@ pub struct LidoFacts {
     pub wrong_fees: Option<WrongFees>,
     /// How many validators that withdraw to a Lido vault are awaiting a deposit.
     pub unfunded: usize,
-    /// How many non-Lido validators are awaiting a deposit.
+    /// How many of the cluster's other validators, which do not withdraw to a Lido vault, are awaiting a deposit. The deposit advice
+    /// differs if the cluster has both kinds.
     pub others_unfunded: usize,
 }
 

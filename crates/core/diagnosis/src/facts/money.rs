@@ -13,8 +13,8 @@ pub struct BookedBlock {
     pub miss: Option<Miss>,
 }
 
-/// A payment that a builder promised in its bid but failed to make. It is reported only while the cluster's builder list still trusts that
-/// builder's promised payments.
+/// A payment that a builder promised in its bid but failed to make. It is reported only while the cluster is still configured to count that
+/// builder's promised payments, which the chain does not enforce.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
     /// The slot of the underpaid block.

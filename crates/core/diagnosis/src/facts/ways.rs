@@ -1,4 +1,5 @@
-//! Describes the relays, peers and public address on which this node's peer connections depend.
+//! Types for two weak points in this node's peer connections: a peer that is reachable through only one intermediary, and a change of this
+//! node's public IP address.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -12,8 +13,10 @@ pub enum Way {
     Relay(String),
 }
 
-/// Weak points in this node's peer connections: peers that it can reach only through a single relay or other peer, and a change of its
-/// public IP address.
+/// Connectivity problems between this node and its peers. There are two kinds:
+///
+/// - A peer is reachable by only one route (way), through a P2P relay or another peer.
+/// - This node has no peers, and its public IP address seems to have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ways {
     /// The peers that this node can reach through only one relay or other peer, each with that intermediary. The key is the peer's index in
@@ -28,7 +31,8 @@ pub struct Ways {
 pub struct Move {
     /// The node's old public address, at which its peers last saw it.
     pub from: Ipv4Addr,
-    /// The node's new public address, as reported by the router or by the node's beacon node.
+    /// The node's new public IP address and P2P port. The IP address comes from the router's port mapping, or otherwise from the ENR of the
+    /// node's beacon node.
     pub to: SocketAddrV4,
 }
 

@@ -66,8 +66,8 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// Returns the finding for blocks that keep arriving after the attestation deadline. Skipped while an event stream is down, because the
-/// node then only polls for blocks, and that degradation has its own finding.
+/// Returns a warning if blocks keep arriving after the attestation deadline. Skipped while a beacon node's event stream is down, because
+/// the node then only polls for blocks, and the broken stream has its own warning.
 pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
     let lacks_events =
         facts.degradations.keys().any(|degradation| matches!(degradation, Degradation::Events(_)));

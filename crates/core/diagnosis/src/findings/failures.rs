@@ -16,10 +16,11 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
-/// Returns a problem report (`Finding`) for each past failure, such as a beacon node failing to build a block. Missed block proposals come
-/// first. A failure is listed until the part that failed succeeds, or the operator runs `phalanx status --dismiss`.
+/// Returns a problem report (`Finding`) for each past failure of a component, such as a beacon node failing to build a block. Missed block
+/// proposals come first. A failure is listed until that component succeeds at the same task, or the operator runs `phalanx status
+/// --dismiss`.
 ///
-/// For display, use `shown` instead. It omits past failures of any part that also has an ongoing problem.
+/// For display, use `shown` instead. It omits past failures of any component that also has an ongoing problem.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {

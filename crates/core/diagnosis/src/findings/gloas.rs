@@ -127,7 +127,7 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
 }
 
 /// Returns a label for each type of component in the cluster that is not ready for Gloas or could not be tested, such as "beacon node" or
-/// "untested remote signer". A new label triggers the Gloas alert again.
+/// "untested remote signer". The alert about Gloas readiness is sent again whenever a new label appears in this set.
 ///
 /// A problem on this node gets a second label, such as "own beacon node". So it counts as new even if a peer already has the same problem.
 pub fn gap_names(facts: &Facts) -> BTreeSet<String> {

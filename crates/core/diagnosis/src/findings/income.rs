@@ -118,8 +118,8 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
 
 /// Returns a warning if most peers use builders, but this node does not because its `builder-api` is unset.
 ///
-/// A node with no setting enables builders automatically only if most operators have set `builder-api = true`. Peers that enabled builders
-/// automatically themselves do not count towards that majority. So without this warning, a joining operator might never enable builders.
+/// With that option unset, a node uses builders only if most operators have explicitly set `builder-api = true`. Most peers can be using
+/// builders without that being the case, and the operator might otherwise never notice.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

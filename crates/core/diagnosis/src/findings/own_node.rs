@@ -54,8 +54,8 @@ pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
     ))
 }
 
-/// Reports a problem if this node's cluster lock may be outdated. That is the case if the peers with a different cluster lock outnumber the
-/// faulty nodes that the cluster tolerates.
+/// Reports that this node's cluster lock may be outdated, if more than `f` peers use a different one. `f` is the number of faulty nodes
+/// that the cluster tolerates, so at least one of those peers is honest.
 pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
     if others <= qbft::faults(facts.nodes.len()) {

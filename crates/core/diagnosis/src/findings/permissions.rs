@@ -1,4 +1,4 @@
-//! The finding for secrets that other users of the machine can read.
+//! Warns the operator about keys and passwords that other users of the machine can read.
 
 use crate::status::{Finding, Level, Subject};
 
@@ -6,7 +6,7 @@ use crate::status::{Finding, Level, Subject};
 /// fixed.
 const SHOWN: usize = 10;
 
-/// The finding for these exposed files and directories, if there are any.
+/// Returns a warning that other users of the machine can read the secrets at `paths`, or `None` if `paths` is empty.
 pub fn of_exposed_secrets(paths: &[String]) -> Option<Finding> {
     if paths.is_empty() {
         return None;

@@ -1,4 +1,5 @@
-//! Findings about risks, which have not caused a loss yet.
+//! Builds the operator's warnings about problems that have not caused a loss yet (`Risk`), such as a second node running with this node's
+//! key.
 
 use cluster::words::count;
 

@@ -105,8 +105,9 @@ pub fn backup_advice(need: BackupNeed) -> Advice {
     }
 }
 
-/// If the finding advises suggesting a cluster change, and a suggestion of that kind is already open, points the operator to the open one
-/// instead. A second suggestion would compete with the first and block its approvals.
+/// Rewrites the advice in a problem report (`finding`) that tells the operator to suggest a cluster change, if such a change is already
+/// awaiting approval or in progress. The new advice points to that existing change. A second suggested change would compete with the first
+/// and block its approvals.
 pub(super) fn defer_to_open_suggestion(finding: &mut Finding, facts: &Facts) {
     for change in facts.changes.iter().filter(|change| !change.is_closed) {
         // A node whose key shares have expired gets no more updates on its suggestions.

@@ -16,7 +16,7 @@ pub enum Component {
     RemoteSigner = 2,
     /// A builder or relay from which the node requests bids.
     Builder = 3,
-    /// The execution client with which the node verifies builders' promised payments.
+    /// The execution client that the node queries to check that builders really paid what their bids promised.
     ExecutionClient = 4,
 }
 
@@ -29,7 +29,7 @@ impl Component {
         Component::ExecutionClient,
     ];
 
-    /// Returns the component's name for use within a sentence.
+    /// Returns the lower-case name of this kind of program, such as "beacon node", for use within a sentence.
     pub fn name(self) -> &'static str {
         match self {
             Component::BeaconNode => "beacon node",
@@ -43,10 +43,10 @@ impl Component {
 
 /// Why a component, such as a beacon node, does not count as ready for Gloas: it failed a requirement, or could not be tested.
 ///
-/// The `GapKinds` bit set has one bit for each pair of `Component` and `Grade`, at index `component as u32 + grade as u32`.
+/// The discriminants are bit offsets in the `GapKinds` bit set. Each grade has a range of 16 bits, with one bit per `Component`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
-    /// The component does not meet the requirement.
+    /// The component, such as a beacon node, is known to fail a requirement of the Gloas fork.
     Unmet = 0,
     /// It is unknown whether the component meets the Gloas requirement, because it hung or returned an unusable response.
     Unknown = 16,
@@ -69,16 +69,18 @@ pub enum Gap {
     ClientSignsNoRequests(Vec<String>),
     /// Phalanx could not parse the validator client's proposer preparations (`prepare_beacon_proposer`) or builder registrations.
     ClientUnreadable,
-    /// The validator client has not sent this node any fee recipient, although its validators have been active for several epochs. So its
-    /// fee recipient setting could not be checked.
+    /// The validator client has not sent this node any fee recipient, although its validators have been active for several epochs.
+    ///
+    /// To count as ready for Gloas, the client must use the cluster's fee recipient. The node cannot check that until the client sends one.
     ClientSilent,
-    /// This remote signer refuses these kinds of messages.
+    /// A remote signer refuses to sign some kinds of Gloas messages. The fields are the signer's name and the names of those kinds.
     SignerRefuses(String, Vec<String>),
     /// This remote signer, or a proxy in front of it, rejects requests as large as a payload.
     SignerLimitsSize(String),
     /// The test of whether a remote signer can sign Gloas messages was inconclusive. The fields are the signer's name and its response.
     SignerUntested(String, TestResponse),
-    /// This beacon node has not scheduled Gloas for this epoch.
+    /// A beacon node has not scheduled Gloas, or has scheduled it for the wrong epoch. The fields are the beacon node's name and the
+    /// expected fork epoch.
     BeaconNodeLacksFork(String, Epoch),
     /// This beacon node does not serve these API routes.
     BeaconNodeLacksRoutes(String, Vec<String>),
@@ -112,15 +114,16 @@ pub enum Gap {
     ExecutionClient(String, ExecutionProblem),
 }
 
-/// What came back when a test of whether a component supports Gloas showed neither that it does nor that it does not.
+/// The response to an inconclusive test request. The node sends such requests to find out whether a service, such as a beacon node or
+/// remote signer, supports Gloas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TestResponse {
-    /// No response arrived.
+    /// The request that tests for Gloas support got no response.
     Nothing,
-    /// The response had this HTTP status.
+    /// The request that tests for Gloas support got a response with this HTTP status.
     Status(u16),
-    /// The response could not be parsed.
+    /// The request that tests for Gloas support got a response that could not be parsed.
     Unusable,
 }
 
@@ -133,8 +136,8 @@ pub enum ExecutionProblem {
     Refuses,
     /// The execution client is not on the named network.
     NotOn(String),
-    /// The execution client gave no usable response to a test query for a balance or its chain ID. So it is unknown whether it can check
-    /// payments.
+    /// The execution client gave no usable response to a test query for a balance or its chain ID. So it is unknown whether the node can
+    /// use it to check that builders paid what their bids promised.
     Untested,
 }
 

@@ -13,7 +13,7 @@ use crate::validator_status::Stage;
 /// How many slots the node may be without a quorum of peers before it stops being ready. A peer's restart must not trigger an alert.
 const PEERLESS_SLOTS: i64 = 6;
 
-/// A beacon node that is more than this many slots behind counts as far behind.
+/// If the beacon node is more than this many slots behind, this node reports that it is not ready (`Readiness::BeaconNodeFarBehind`).
 const FAR_BEHIND_SLOTS: u64 = 320;
 
 impl Observations {
@@ -25,9 +25,9 @@ impl Observations {
     /// Returns whether the node could perform the duties of all the cluster's validators if they were deposited now. `validators` is their
     /// number.
     ///
-    /// Unlike the readiness check, this fails on a missing key share or signer even before any duty is missed. It also ignores the safety
-    /// wait after startup, which ends before a new validator can activate. But that wait does count while the node's clock is unconfirmed,
-    /// because it could then last indefinitely.
+    /// The node must be ready, and have a key share and a signer for every validator. The wait before signing that follows a restart is
+    /// ignored, because it ends before a new validator can activate. The exception is when peers have not confirmed the node's clock, since
+    /// that wait might then never end.
     ///
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. The node cannot check that client
     /// until a validator is active.
@@ -39,8 +39,8 @@ impl Observations {
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
     }
 
-    /// Whether the node's signers are known to be unable to sign for some of its `validators`. This can be true even before a duty is
-    /// missed.
+    /// Returns true if the node's signers are known to be unable to sign for at least one of the cluster's validators. `validators` is the
+    /// total number of validators. This can be true even before a duty is missed.
     pub(crate) fn cannot_sign_for_all(&self, validators: usize) -> bool {
         let may_client_sign = self.has_validator_api && self.silent_signers.is_empty();
         let is_loading = self.starting_signers > 0 || self.opened_keystores.is_some();
@@ -72,7 +72,8 @@ impl Observations {
         awaits_signature || is_limited
     }
 
-    /// Returns true if the node's own signers are missing the key share of a validator that has, or may have, duties.
+    /// Returns true if the node's keystores and remote signers lack the key share of an active or exiting validator, or hold no key shares
+    /// at all. `validators` is the number of validators in the cluster.
     fn lacks_own_share(&self, validators: usize) -> bool {
         let Some(signers) = &self.signers else { return true };
         let mut with_duties =

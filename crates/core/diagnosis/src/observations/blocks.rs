@@ -82,11 +82,12 @@ impl Observations {
         }
     }
 
-    /// Records whether the block of `slot` paid its fees in full. `loss` says how fees were lost, and is `None` if they were paid in full.
+    /// Records whether the block of `slot` paid its fees in full (`loss` is `None`), and if not, who is to blame:
     ///
-    /// If a configured builder paid less than it promised, the failure is recorded against that builder. Any other loss is recorded against
-    /// the cluster node that first proposed the block in consensus. A full payment clears earlier fee failures, but only those of that node
-    /// and of `builder`.
+    /// - `builder`, if it is a configured builder and paid less than it promised.
+    /// - Otherwise, the cluster node that chose the block as consensus leader.
+    ///
+    /// A full payment clears the earlier fee failures of both `builder` and that node.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

@@ -16,7 +16,8 @@ use crate::risk::Risk;
 const SIGN_EPOCHS: i64 = 2;
 
 impl Observations {
-    /// Records an engine input. Call this before passing the input to the engine.
+    /// Updates the duty history and this node's other observations from an input to the duty engine. Call this before passing the input to
+    /// the engine.
     pub fn note_input(&mut self, input: &Input, engine: &Engine, now: Time, spec: &Spec) {
         self.history.happened(input, now, spec);
         match input {

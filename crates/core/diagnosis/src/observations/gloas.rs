@@ -1,4 +1,4 @@
-//! Stores the latest result of each Gloas readiness test.
+//! Stores the latest result of each test of whether this node's beacon nodes, signers and builders are ready for the Gloas fork.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,16 @@ use crate::gloas::{Gap, Grade};
 /// list of remote signers or beacon nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GloasTest {
-    /// Whether a remote signer supports all Gloas message types.
+    /// Tests whether the remote signer with this index supports all Gloas message types.
     RemoteSigner(usize),
-    /// Whether the validator client uses the cluster's fee recipient and gas limit, and signs proposer preferences and bid requests.
+    /// Tests whether the validator client uses the cluster's fee recipient and gas limit, and signs proposer preferences and the requests
+    /// for builders' bids.
     ValidatorClient,
-    /// Whether a beacon node has scheduled the fork and serves its API routes.
+    /// Tests whether the beacon node with this index has scheduled the Gloas fork and serves the Gloas API routes.
     BeaconNode(usize),
-    /// Whether the keys in the cluster's builder list belong to builders on the chain.
+    /// Tests whether the public keys that the cluster has configured for its builders belong to builders registered on chain.
     BuilderKeys,
-    /// Whether the builders respond.
+    /// Tests whether each configured builder responds to a status request.
     BuildersRespond,
     /// Tests whether the builders that the cluster is configured to use actually get their bids into its blocks, at least occasionally.
     BuilderWins,

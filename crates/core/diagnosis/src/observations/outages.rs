@@ -18,7 +18,8 @@ const KEPT_SLOTS: usize = 256;
 pub(crate) struct Outages {
     /// When a quorum of connections was lost and when it was restored, newest first.
     spans: VecDeque<(Time, Option<Time>)>,
-    /// The slots in which a quorum was connected, but too few nodes could sign because some were unresponsive or still starting.
+    /// The slots that count as an outage even though a quorum of nodes was connected. Some of those nodes were unresponsive or still
+    /// starting, so too few could sign.
     slots: BTreeSet<Slot>,
 }
 

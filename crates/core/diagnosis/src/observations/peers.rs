@@ -13,8 +13,11 @@ use crate::gloas::GapKinds;
 /// previous one, the peer's clock was set back.
 const MAX_REORDERING_NS: i64 = 10_000_000_000;
 
-/// The latest report and nickname of each peer. They are kept when the peer disconnects, because the disconnect event may arrive after the
-/// next connection's report. Each new connection requests a new report.
+/// What each peer last reported about itself, such as its cluster lock hash, ability to sign and nickname. Each new connection requests a
+/// new report.
+///
+/// A report is kept when the peer disconnects. The event for an old connection closing may arrive late, and must not erase the new
+/// connection's report.
 #[derive(Debug, Default)]
 pub struct PeerReports(BTreeMap<PeerIndex, (PeerReport, Details)>);
 
@@ -42,7 +45,7 @@ pub(crate) struct Shutdown {
 /// What a peer has reported about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerReport {
-    /// The hash of the peer's lock, or zero if the peer sent something other than a hash.
+    /// The hash of the peer's cluster lock, or zero if the value that the peer sent was not 32 bytes long.
     pub(crate) lock_hash: Root,
     /// Whether the peer can perform its duties for all validators in its lock. Charon and older releases do not report this.
     pub(crate) is_able: Option<bool>,

@@ -10,8 +10,8 @@ const EPOCHS: usize = 4;
 
 /// Tracks whether this node's key shares signed each validator's recent attestations.
 ///
-/// An attestation counts only if the cluster agreed on it and the slashing protection database allowed signing it. Otherwise a missing
-/// signature is not the signer's fault.
+/// A signature is expected only if the cluster agreed on the attestation and the slashing protection database allowed signing it. Otherwise
+/// a missing signature is not the signer's fault.
 #[derive(Debug, Default)]
 pub struct SigningCoverage {
     validators: BTreeMap<GroupKey, Attestations>,
@@ -32,7 +32,8 @@ impl Attestations {
 }
 
 impl SigningCoverage {
-    /// Records that the cluster has decided these validators' attestations for `epoch`, and that slashing protection allows signing them.
+    /// Records that this node is expected to sign these validators' attestations for `epoch`. The cluster has reached consensus on them,
+    /// and slashing protection allows signing them.
     pub fn permitted(&mut self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
         self.note(epoch, validators, false);
     }

@@ -43,7 +43,7 @@ pub struct Endpoint {
     pub responses: Result<Responses, String>,
 }
 
-/// One beacon node's responses to the probes.
+/// One beacon node's responses to the test requests of `phalanx check`.
 pub struct Responses {
     /// The chain configuration that the beacon node reports.
     pub spec: Spec,

@@ -12,7 +12,7 @@ use crate::status::{Finding, Level};
 const BUILDING: Duration = Duration::from_millis(500);
 /// A block needs one twelfth of a slot to propagate to the attesters, which is one second on mainnet.
 const SPREADING_PART: i64 = 12;
-/// The size of a large blinded block on mainnet.
+/// The size in KiB of a large blinded block on mainnet. Used to estimate how long it takes to send a block to the peers.
 const BLINDED_KIB: u64 = 60;
 /// The size of a typical mainnet block with its payload and 14 blobs.
 const FULL_KIB: u64 = 2048;
@@ -22,7 +22,8 @@ const FULL_KIB_GLOAS: u64 = 256;
 /// Under Charon's protocol, a node sends the full block to each peer about this many times.
 const CHARON_COPIES: u64 = 3;
 
-/// What is known about the network links to the peers.
+/// The properties of this node's network links (lines) to its peers: the number of cluster nodes, the round-trip time and the upload
+/// bandwidth.
 #[derive(Clone, Copy)]
 struct Lines {
     nodes: usize,
@@ -31,7 +32,8 @@ struct Lines {
     uplink_mbit: Option<u32>,
 }
 
-/// What a block proposal requires of the cluster's network: the time available, and the size of an unblinded block.
+/// The inputs for estimating whether the links between the nodes are fast enough for a block proposal: the time available, and the typical
+/// size of a full block in KiB.
 #[derive(Clone, Copy)]
 struct Demands {
     /// The time that the nodes have to agree on a block and sign it, after it is built and before it must be published.
@@ -39,10 +41,10 @@ struct Demands {
     full_kib: u64,
 }
 
-/// How blocks are sent between the cluster's nodes. `Fast` sends blinded blocks. `FullBlocks` sends unblinded ones, and `Charon` sends
-/// those several times, so both are slower.
+/// How blocks are sent between the cluster's nodes. `Fast` sends blinded blocks. `FullBlocks` is slower, because it sends unblinded ones.
+/// `Charon` is slower still, because Charon's protocol sends the unblinded block to each peer several times.
 ///
-/// The `String` is a comma-separated list of the operators whose nodes require the slower mode.
+/// The `String` in `FullBlocks` and `Charon` is a comma-separated list of the operators whose nodes require that mode.
 enum Protocol {
     /// The node is not running, so its peers' software is unknown.
     Unknown,
@@ -88,8 +90,9 @@ impl Demands {
     }
 }
 
-/// Estimates whether the cluster can agree on a block and sign it in time, and returns a severity and a message. `lines` describes the
-/// links to the peers, and `demands` gives the time available and the block size.
+/// Estimates whether the cluster can agree on a block and sign it in time, and returns a severity and a message. `lines` gives the latency
+/// and bandwidth to the peers, and `demands` the time available and the unblinded block size. `protocol` determines whether blocks are sent
+/// blinded, and how many times.
 ///
 /// The estimate is two round trips to the slowest peer, plus the time to upload the block to every peer.
 fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {

@@ -20,8 +20,8 @@ pub struct Builders {
     pub is_on: bool,
     /// Whether the cluster's builder list has any entries.
     pub has_listed_builders: bool,
-    /// True if the builders for Gloas have been chosen: the cluster has agreed on a builder list, or this operator has configured their
-    /// own.
+    /// True if it has been decided which builders to request bids from after the Gloas fork. Either the cluster has agreed on a list of
+    /// builders, or this operator has configured their own.
     pub is_settled: bool,
     /// The names of the `--builder-urls` entries that the node ignores, because they duplicate a later entry or exceed the limit of
     /// `BUILDERS_MAX` builders.
@@ -34,7 +34,7 @@ pub struct Builders {
 
 /// The result of a status request to one builder.
 pub struct ProbedBuilder {
-    /// The builder's entry in the builder list.
+    /// The builder's configuration, such as its URL and public keys.
     pub builder: Builder,
     /// The builder's URL, with secrets removed.
     pub address: String,

@@ -1,4 +1,4 @@
-//! Constructors and builder methods for the findings of `phalanx check`.
+//! Constructors and builder methods for the `Finding`s that `phalanx check` shows as its test results.
 
 use crate::gloas::Gap;
 use crate::status::{Finding, Level, Subject, Topic};
@@ -29,12 +29,13 @@ impl Finding {
         Finding { help: advice.text(), step: sentence(&advice.step.to_string()), action: advice.step, ..self }
     }
 
-    /// Assigns the finding to the `topic` row of `phalanx check`.
+    /// Assigns this test result to `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers".
     pub(super) fn under(self, topic: Topic) -> Finding {
         Finding { topic, ..self }
     }
 
-    /// Sets the short text that `phalanx check` shows in this topic's row when the topic has no problems.
+    /// Sets a short summary of this test result, such as "clock synchronised". `phalanx check` groups its results into rows, and shows the
+    /// summary if the row has no problems.
     pub(super) fn in_brief(self, brief: impl Into<String>) -> Finding {
         Finding { brief: brief.into(), ..self }
     }

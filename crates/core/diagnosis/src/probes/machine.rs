@@ -1,4 +1,5 @@
-//! Findings about the host machine: its clock, the disk that holds the slashing ledger, and its proxy.
+//! The results of `phalanx check` for the host machine: its clock, the disk that holds the slashing protection database, and any proxy for
+//! outgoing requests.
 
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ pub struct WriteTimes {
 pub struct Proxy {
     /// Whether the node uses the proxy.
     pub is_used: bool,
-    /// A description of the proxy, with secrets removed.
+    /// A description of the proxy that the environment sets for outgoing requests, with secrets removed.
     pub text: String,
 }
 

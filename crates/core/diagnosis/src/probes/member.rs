@@ -23,8 +23,8 @@ pub struct Member {
     pub threshold: usize,
     /// The number of validators in the cluster lock.
     pub validators: usize,
-    /// The results of the checks that query the beacon nodes about the cluster's validators, such as how many are active while this node is
-    /// stopped.
+    /// The results of the checks that ask the beacon nodes about the cluster's validators. For example, one check finds out whether any
+    /// validators are active although this node is not running.
     pub on_chain: Validators,
     /// One error message for each damaged file that does not prevent the node from starting.
     pub damaged_files: Vec<String>,
@@ -51,11 +51,11 @@ pub struct Member {
 
 /// The state of the slashing protection database, and whether a node could start with it.
 pub enum Ledger {
-    /// The ledger does not exist yet, and the first start can create it.
+    /// The slashing protection database does not exist yet, and the node can create it when it first starts.
     ToBeCreated,
     /// The slashing protection database at this path opens successfully.
     Intact(String),
-    /// The node would refuse to start, with this message.
+    /// A problem with the slashing protection database would keep the node from starting. Holds the error message.
     Refused(String),
 }
 
@@ -106,7 +106,8 @@ impl Member {
         findings
     }
 
-    /// Returns the redundancy finding: how many node failures the cluster tolerates, and what a second beacon node adds.
+    /// Returns the `phalanx check` result on redundancy. If this node has only one beacon node, it advises adding a second. Otherwise it
+    /// states how many node failures the cluster tolerates, and how many beacon nodes this node has.
     pub(super) fn spares(&self, beacon_nodes: usize) -> Finding {
         const TITLE: &str = "spares";
         if beacon_nodes <= 1 {
@@ -151,8 +152,8 @@ impl Member {
 
     /// Reports whether the node's networking code is sandboxed.
     ///
-    /// If the node is running, its reported sandbox status takes precedence over this command's own check. A node that runs as a service
-    /// may have a different system call filter than this command.
+    /// If the node is running, its reported sandbox status takes precedence over the test that `phalanx check` runs itself. A node that
+    /// runs as a service may have a different system call filter than the `phalanx check` process.
     fn confinement(&self) -> Finding {
         let is_confined = self.running_node.as_ref().and_then(|node| node.metrics.is_confined);
         let (level, text) = match (is_confined, &self.confinement) {

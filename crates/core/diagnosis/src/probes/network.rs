@@ -21,7 +21,7 @@ pub struct Port {
 
 /// Why a port cannot be opened.
 pub enum PortBlocker {
-    /// Another program listens at this address.
+    /// Another program is already listening on the port. Holds the socket address that could not be bound.
     InUse(String),
     /// The operating system refused to open the port, with this message.
     Refused(String),

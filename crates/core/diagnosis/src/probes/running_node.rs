@@ -1,5 +1,5 @@
-//! Findings based on a running node's status and metrics. A probe cannot query the peers directly, because they would mistake it for a
-//! second node with the same key.
+//! The results that `phalanx check` derives from a running node's status and metrics. The command cannot query the peers directly, because
+//! they would mistake it for a second node with the same key.
 
 #[cfg(test)]
 mod tests;
@@ -18,7 +18,7 @@ use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNod
 pub struct RunningNode {
     /// The node's `/status.json`, which also feeds its dashboard. Empty while the node is waiting for a beacon node.
     pub status: NodeStatus,
-    /// Details that are only available from the node's metrics.
+    /// Details that are only available from the node's metrics, such as whether its networking code is sandboxed.
     pub metrics: NodeMetrics,
     /// The headline of the node's status, fetched only while the node is waiting for its key shares to become active after joining a
     /// running cluster. `phalanx check` shows it to explain the wait. `None` at other times.
@@ -73,7 +73,8 @@ impl RunningNode {
         self.metrics.pings.get(peer).filter(|pings| pings.is_responding)?.round_trip
     }
 
-    /// Returns a finding if the node is still starting, and has not opened its port or connected to any peer yet.
+    /// Returns a failure for `phalanx check` to show if the node is still waiting at startup, for a beacon node or for its key shares to
+    /// become active. Such a node has not opened its port or connected to any peer yet.
     pub fn wait(&self) -> Option<Finding> {
         let seen = match &self.starting_title {
             Some(title) => title,
@@ -116,7 +117,8 @@ impl RunningNode {
         self.status.beacon_nodes.iter().flat_map(|nodes| &nodes.own)
     }
 
-    /// Returns the slot of the last block requested from the named beacon node, if it was built successfully.
+    /// Returns the slot of the most recent block request to the named beacon node. Returns `None` if there has been none, or if that
+    /// request failed, even if an earlier one succeeded.
     pub(super) fn built_slot(&self, name: &str) -> Option<Slot> {
         self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
     }
@@ -232,7 +234,8 @@ impl RunningNode {
     }
 }
 
-/// Returns the finding for a node that is still starting. It is a failure, so that scripts do not mistake the node for a working one.
+/// Returns the `phalanx check` result for a node that is still starting, with `seen` as its message. It is a failure, so that scripts do
+/// not mistake the node for a working one.
 fn starting(seen: &str) -> Finding {
     Finding { key: Subject::Starting, ..Finding::probed("verdict", Level::Wrong, seen) }
 }

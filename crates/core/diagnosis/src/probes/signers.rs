@@ -35,7 +35,7 @@ pub struct RemoteSigner {
     pub latency: Duration,
     /// The validators whose key shares the signer holds.
     pub keys: BTreeSet<GroupKey>,
-    /// The Gloas requirement that the signer is not known to meet, if any.
+    /// Set if the signer failed the test of whether it can sign Gloas messages, or if that test was inconclusive.
     pub gloas_gap: Option<Gap>,
 }
 
@@ -72,7 +72,8 @@ impl Signers {
         signers.chain(self.passwords.as_ref().map(Passwords::finding)).collect()
     }
 
-    /// Returns the signers' Gloas readiness grades. A signer that cannot sign counts as untested.
+    /// Returns one entry for each signer that is not known to be ready for Gloas, saying whether it failed the test or could not be tested.
+    /// Keystores that cannot be loaded and remote signers that cannot be queried count as untested.
     pub(super) fn gloas_grades(&self) -> impl Iterator<Item = Grade> {
         self.all.iter().filter_map(|signer| match signer {
             Signer::Keystores(Ok(_)) => None,

@@ -10,12 +10,13 @@ use crate::step::Step;
 /// tests applied.
 #[derive(Debug, Default)]
 pub struct Validators {
-    /// The number of active validators that the stopped node is failing to sign for. Zero if the node is running, or has never run.
+    /// The number of active validators that this node is not signing for, because `phalanx check` found it stopped. Zero if the node is
+    /// running, or has never run.
     pub active_while_stopped: usize,
     /// Whether the node was restored from a backup and has not finished its doppelganger check yet.
     ///
-    /// Such a node can finish the check even if no beacon node serves the validator liveness API. It is enough to see a threshold of peers
-    /// attest under the same cluster lock, which shows that the restored key shares are still in use.
+    /// Such a node can finish the check without the beacon nodes' liveness API. Its check guards against signing with key shares that the
+    /// cluster has replaced. So it also ends once a threshold of peers attest with shares from the same cluster lock.
     pub is_restored: bool,
     /// Each beacon node's name, with its response to a validator liveness request. Empty unless a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,

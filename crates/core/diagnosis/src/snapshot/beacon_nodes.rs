@@ -1,5 +1,5 @@
-//! Builds the beacon node section of the status: this node's beacon nodes, each operator's clients, any chain split, and the cluster's
-//! exposure to client bugs.
+//! Builds the beacon node section of `/status.json`: this node's beacon nodes, each operator's clients, any chain split, and the harm that
+//! a bug in a single consensus or execution client could do to the cluster.
 
 use duty::DutyKind;
 use duty::beacon_nodes::{BeaconReport, Condition, EndpointDetail, EndpointReport, Harm};

@@ -35,8 +35,8 @@ impl Restart {
 impl Outlook {
     /// Builds the status section on upcoming proposals and sync committee duties, and on whether it is safe to restart the node.
     ///
-    /// `restart` is `None` while the node is not working. The restart advice is then omitted, because "safe to restart" would read like
-    /// good news.
+    /// `restart` is `None` while the node is not working. The restart advice is then omitted, because "safe to restart" would suggest that
+    /// all is well.
     pub(super) fn of(history: &History, slot: Slot, spec: &Spec, restart: Option<Restart>) -> Outlook {
         let planned = history.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::risk::{Degradation, Risk, StoredFile};
 
-/// What a finding is about. Peers and beacon nodes are identified by their index.
+/// What a diagnosed problem or check result (`Finding`) is about. Peers and beacon nodes are identified by their index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub enum Subject {
@@ -20,7 +20,7 @@ pub enum Subject {
     SharesEnd,
     /// The cluster is down, because too few nodes are working.
     Standstill,
-    /// This node cannot do its duties.
+    /// The problem is that this node cannot do its duties.
     NotReady,
     /// The beacon nodes are on different sides of a chain split.
     Split,
@@ -31,7 +31,8 @@ pub enum Subject {
     Finality,
     /// No beacon node is importing blocks.
     Stall,
-    /// This node can reach a quorum only through one peer or relay that forwards its messages.
+    /// This node has too few direct connections for a quorum, and depends on a single peer or P2P relay to forward its messages to the
+    /// others.
     Relayed,
     /// The other nodes can reach a quorum only because this node forwards their messages.
     Relaying,
@@ -42,7 +43,7 @@ pub enum Subject {
     Rewards,
     /// A block did not pay the expected fees.
     Fees,
-    /// The fee recipient of a Lido validator is not Lido's rewards vault.
+    /// The problem is that a Lido validator's fee recipient is not Lido's rewards vault.
     LidoFees,
     /// The problem is that blocks are being built without bids from builders, which may cost fees.
     Bids,
@@ -50,7 +51,7 @@ pub enum Subject {
     BuilderSetting,
     /// A scheduled fork needs a newer release.
     Fork,
-    /// The beacon nodes disagree about a fork.
+    /// The beacon nodes report different fork schedules, so they disagree on whether or when a network upgrade activates.
     ForkSchedule,
     /// A component or setting is not ready for the Gloas fork, so the validators may miss duties or lose fees after it.
     Gloas,
@@ -60,7 +61,7 @@ pub enum Subject {
     Disk,
     /// A suggested cluster change, such as an exit or a new operator, is waiting for this operator's approval.
     Approval,
-    /// A backup is due.
+    /// The operator should back up this node's key shares with `phalanx backup`.
     Backup,
     /// The settings contain unknown or invalid lines.
     Settings,
@@ -72,9 +73,10 @@ pub enum Subject {
     ClientRestart,
     /// A validator is awaiting its deposit.
     Deposit,
-    /// A validator that has exited still serves in a sync committee.
+    /// The node has to keep running, because a validator that has exited still serves in a sync committee and would be penalised for going
+    /// offline.
     SyncCommittee,
-    /// A peer is offline or unable to do its duties.
+    /// The node with this peer index is offline or unable to do its duties.
     Peer(usize),
     /// The node with this peer index is connected, but did not sign the latest attestations.
     PeerSigning(usize),
@@ -90,16 +92,17 @@ pub enum Subject {
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
-    /// An otherwise healthy beacon node fails at one specific task.
+    /// The problem is that an otherwise healthy beacon node fails at one specific task, such as sending block events.
     #[serde(rename = "Lapse")]
     Degradation(Degradation),
     /// Duties of this kind are being missed.
     Loss(DutyKind),
     /// An ongoing problem that can go unnoticed while duties succeed, such as a second node running with this node's identity key.
     Risk(Risk),
-    /// The generic subject for results of `phalanx check` tests that have no subject of their own.
+    /// The catch-all category for `phalanx check` results that no other variant covers.
     Probe,
-    /// `phalanx check` has not tested block production, because a test request to a beacon node could disrupt a real proposal.
+    /// `phalanx check` has not tested block production, because a test request to a beacon node could disrupt a real proposal in the same
+    /// slot.
     Untested,
     /// `phalanx check` found that the node is still starting, and is not working yet.
     Starting,
@@ -110,8 +113,9 @@ pub enum Subject {
     Unknown,
 }
 
-/// Returns each kind of problem (`Subject`) with the name that identifies it in JSON and alerts. Variants that carry an index, such as that
-/// of a peer or beacon node, are built with `position`. The names do not depend on it.
+/// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
+///
+/// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
 fn names(position: usize) -> [(Subject, &'static str); 67] {
     [
         (Subject::Brake, "brake"),

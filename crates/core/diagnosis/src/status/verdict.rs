@@ -23,11 +23,11 @@ pub struct Verdict {
     /// The supporting details for the headline in `title`, such as the validators' states and recent attestations. Each entry is one line
     /// of text.
     pub facts: Vec<String>,
-    /// The help text of each finding, most urgent first. When the CLI of an earlier release queries this node, it shows these texts instead
-    /// of the findings.
+    /// The help text of each problem or task, most urgent first. Kept for the CLI of earlier Phalanx releases, which shows these texts
+    /// instead of the structured `Finding`s.
     pub advice: Vec<String>,
-    /// A one-line summary of the validators and their attestations. The CLI of the earliest releases displays this field when it queries
-    /// the node.
+    /// A one-line summary of the validators and their attestations. Kept for compatibility with the CLI of the earliest Phalanx releases,
+    /// which displays this field.
     pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub is_working: Option<bool>,
@@ -47,10 +47,11 @@ pub struct Verdict {
     /// Things that the operator has to do although nothing is wrong, such as approving a cluster change or making a backup. `None` if the
     /// status comes from a node that runs release 0.5.0 or earlier.
     pub tasks: Option<Vec<Finding>>,
-    /// Whether the checks for the Gloas fork have passed. The last line of this struct's `facts` field says the same as text. Defaults to
-    /// `ForkReadiness::Untested` if the status comes from a node that runs release 0.6.0 or earlier.
+    /// Whether the tests of readiness for the Gloas fork have passed, in machine-readable form. The last entry of `Verdict::facts` says the
+    /// same as text. Defaults to `ForkReadiness::Untested` if the status comes from a node that runs release 0.6.0 or earlier.
     pub gloas: crate::gloas::ForkReadiness,
-    /// The Gloas fork's date and readiness, formatted for display. `None` up to release 0.7.0.
+    /// The Gloas fork's date and readiness, formatted for display. Always `None` if the status comes from a node that runs release 0.7.0 or
+    /// earlier.
     pub gloas_text: Option<String>,
     /// What this node is waiting for during startup. `None` if it is not waiting, or runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,12 +69,13 @@ impl Verdict {
         node_count(&self.nodes)
     }
 
-    /// Returns true if any problem has the given subject.
+    /// Returns true if any entry in `self.problems` is about `subject`, such as a particular peer or the disk.
     pub fn has(&self, subject: Subject) -> bool {
         self.problems.iter().any(|finding| finding.key == subject)
     }
 
-    /// Whether enough other nodes can sign, and reach each other, while the reporting node at position `me` is offline.
+    /// Whether the cluster can do without the node that produced this verdict, whose peer index is `me`. True if enough other nodes can
+    /// sign, and reach each other, while that node is offline.
     pub fn can_spare(&self, me: usize) -> bool {
         let is_able = self.nodes.get(me).is_none_or(|node| node.state == NodeState::Able);
         self.margin.able.saturating_sub(is_able.into()) >= self.margin.needed && !self.has(Subject::Relaying)
@@ -110,7 +112,7 @@ pub struct Finding {
     pub key: Subject,
     /// The finding's severity.
     pub level: Level,
-    /// The finding in one line.
+    /// A one-line summary of the problem.
     pub title: String,
     /// Why the problem occurred, as far as this node knows.
     pub cause: String,
@@ -132,8 +134,10 @@ pub struct Finding {
     /// True if the fix advised by another finding also resolves this one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_symptom: bool,
-    /// When the node first saw the problem, in Unix seconds. `None` for a pending operator action such as an approval, for a past failure
-    /// (see `failed_slot`), and if the node runs release 0.7.0 or earlier.
+    /// When the node first saw the problem, in Unix seconds. Set only for ongoing problems. So it is `None` for a pending operator action
+    /// such as an approval, and for a past failure, whose time is in `failed_slot`.
+    ///
+    /// Also `None` if the node runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_s: Option<u64>,
     /// The row of `phalanx check` that shows the finding.
@@ -178,8 +182,8 @@ impl Finding {
         self
     }
 
-    /// Marks the finding as being about a past failure in `slot`. Also extends the finding's advice with the command that dismisses the
-    /// failure.
+    /// Marks this problem report as being about a past failure in `slot`. Also tells the operator, in `step` and `help`, to clear the
+    /// report with `phalanx status --dismiss` once the cause is fixed.
     pub(crate) fn remembered_from(mut self, slot: Slot) -> Finding {
         self.failed_slot = Some(slot);
         self.replace_step(format!(
@@ -201,7 +205,8 @@ impl Finding {
 pub enum Level {
     /// No action is needed.
     Good,
-    /// A warning. Unknown levels from other releases are also read as warnings.
+    /// The middle severity, which `phalanx check` shows as `WARN`. Also the fallback when deserialising a severity name that this Phalanx
+    /// release does not know.
     #[default]
     Poor,
     /// A failure, the most severe level. `phalanx check` shows it as `FAIL` and exits with an error.
@@ -275,7 +280,7 @@ pub enum NodeState {
     /// The node is briefly unavailable because it is starting or shutting down. Also used for a peer that the local node has not reached
     /// yet, just after its own start.
     Starting,
-    /// The reporting node has no connection to the node.
+    /// The node that produced this status has no connection to the peer.
     Disconnected,
     /// The peer and the local node use different cluster locks, the files that list the cluster's operators and public keys. So one of the
     /// two nodes does not have the cluster's current key shares.

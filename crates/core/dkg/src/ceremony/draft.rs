@@ -41,7 +41,8 @@ impl LockDraft {
         Ok(LockDraft { keys, existing_count, messages, ..LockDraft::default() })
     }
 
-    /// Returns the keys of all validators in the new lock.
+    /// Returns the keys of each validator in the new cluster lock: its public key, the public keys of all its shares, and this node's
+    /// secret share.
     pub(super) fn all_keys(&self) -> &[Keys] {
         &self.keys
     }
@@ -51,7 +52,8 @@ impl LockDraft {
         if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.existing_count..] }
     }
 
-    /// Returns the signing roots of `object`, one for each key that signs it.
+    /// Returns the signing roots for one kind of message (`object`): deposits, builder registrations or the cluster lock hash. There is one
+    /// root for each validator that signs it, in the order of `signers`.
     pub(super) fn roots(&self, plan: &Plan, object: SignedObject) -> Vec<Root> {
         let network = &plan.network;
         match object {
@@ -79,23 +81,25 @@ impl LockDraft {
         (0..amount_count).map(SignedObject::Deposits)
     }
 
-    /// Returns what the new validators must sign, with the signing roots: the deposits for each amount, and then the builder registrations.
+    /// Returns what the new validators must sign, with the signing roots. There is one batch of deposits for each of the cluster's deposit
+    /// amounts, such as 1 ETH and 32 ETH, followed by the builder registrations.
     pub(super) fn objects_with_roots(&self, plan: &Plan) -> Vec<(SignedObject, Vec<Root>)> {
         let objects = self.deposits().chain([SignedObject::Registrations]);
         objects.map(|object| (object, self.roots(plan, object))).collect()
     }
 
-    /// Stores the validators' signatures, which must be in the order of [`objects_with_roots`](LockDraft::objects_with_roots).
+    /// Stores the new validators' signatures of their deposits and builder registrations, which must be in the order of
+    /// [`objects_with_roots`](LockDraft::objects_with_roots).
     pub(super) fn take_signatures(&mut self, mut signatures: Vec<Vec<GroupSignature>>) {
         // The last list is for the registrations. Each earlier list is for one deposit amount.
         self.registrations = signatures.pop().unwrap_or_default();
         self.deposits = signatures;
     }
 
-    /// Builds the unsigned lock, and checks it as a starting node would. `seed` provides the randomness for the batched checks.
+    /// Builds the unsigned cluster lock, and checks it as a starting node would. `seed` provides the randomness for batch verification.
     ///
-    /// Two checks are not repeated here. The new registrations were verified when they were combined. The wallets' signatures were verified
-    /// before the ceremony.
+    /// Two checks are not repeated here. The new builder registrations were verified when their partial signatures were combined. The
+    /// operators' wallet signatures of the cluster definition were verified before the key ceremony.
     pub(super) fn build_lock(&mut self, plan: &Plan, seed: [u8; 32]) -> Result<(), Failure> {
         let validators = match plan.purpose() {
             Purpose::NewCluster => self.new_validators(plan),

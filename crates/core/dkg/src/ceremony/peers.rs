@@ -49,7 +49,7 @@ impl Peers {
         self.update(peer, |state| state.step = state.step.max(step));
     }
 
-    /// The peers that have not reached this stage.
+    /// Returns the peers that have not yet reached `stage` of the key ceremony.
     pub(super) fn not_yet_at(&self, plan: &Plan, stage: Stage) -> Vec<PeerIndex> {
         let step = plan.step(stage);
         let is_late = |state: &Peer| match stage {

@@ -65,8 +65,8 @@ impl Stage {
 impl Plan {
     /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this key ceremony's stages.
     ///
-    /// A resharing skips some stages, such as signing deposits. For a skipped stage, this falls back to `Stage::step`: its position in the
-    /// full list of stages, as used when generating new keys.
+    /// A resharing skips some stages, such as signing deposits, so they have no such position. For those, this returns `Stage::step`: the
+    /// number that the stage has in a ceremony that generates new keys.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

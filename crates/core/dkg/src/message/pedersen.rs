@@ -19,7 +19,7 @@ pub struct PedersenKeys {
     pub shares: Vec<[u8; 48]>,
 }
 
-/// A message of Pedersen's algorithm. Each message concerns one validator.
+/// A message of Pedersen's distributed key generation protocol, which is also used for resharing. Each message concerns one validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PedersenMessage {
     /// A dealer's shares, encrypted for each member.
@@ -32,8 +32,8 @@ pub enum PedersenMessage {
     /// The public key of the sender's new share of one validator. The message does not name the validator, so the receiver matches the key
     /// against those that it expects.
     ///
-    /// A departing operator gets no new shares, and sends `None` once per validator, in order. By counting these, the receiver knows which
-    /// validator the sender has reached.
+    /// A departing operator has no new share, and sends `None` instead. It sends one per validator, in order, so its nth `None` stands for
+    /// the nth validator.
     ShareKey(Option<[u8; 48]>),
 }
 
@@ -41,7 +41,7 @@ pub enum PedersenMessage {
 /// Each recipient combines the dealers' shares into its own key share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deals {
-    /// The dealer's position in the old cluster, from 0.
+    /// The zero-based index of the operator that sends these shares. In a resharing, this is its position in the cluster before the change.
     pub dealer: u32,
     /// One encrypted share for each member except the dealer.
     pub deals: Vec<Deal>,
@@ -67,8 +67,8 @@ pub struct Deal {
 /// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
-    /// The zero-based index of this message's sender, who received the secret shares and checked them. It is one less than the sender's key
-    /// share number in the new cluster, since share numbers start at 1.
+    /// The zero-based position of this message's sender in the cluster that the key ceremony produces. Key share numbers start at 1, so the
+    /// sender's share number is `member + 1`.
     pub member: u32,
     /// For each dealer (an operator that hands out shares), whether its share was valid.
     pub responses: Vec<Response>,
@@ -78,7 +78,7 @@ pub struct Responses {
     pub signature: [u8; 96],
 }
 
-/// A member's verdict on the share that it received from one dealer.
+/// An operator's verdict on the secret share that it received from one dealer (an operator that hands out shares).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The position of the dealer whose share was checked, from 0.
@@ -91,13 +91,14 @@ pub struct Response {
 /// Everyone can then check them against the dealer's commitment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Justifications {
-    /// The dealer's position in the old cluster, from 0.
+    /// The zero-based index of the operator that handed out the disputed shares, and now reveals them. In a resharing, this is its position
+    /// in the cluster before the change.
     pub dealer: u32,
     /// One revealed share for each complaint.
     pub justifications: Vec<Justification>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
-    /// The signature by the dealer's ephemeral key.
+    /// The sender's signature over the hash of this message's other fields, made with its one-time key for this key ceremony.
     pub signature: [u8; 96],
 }
 
@@ -167,8 +168,8 @@ impl Responses {
 }
 
 impl Justifications {
-    /// Returns the hash that this message's sender signs, which covers every field except `signature`. The disputed secret shares that the
-    /// message reveals are sorted by recipient index before hashing.
+    /// Returns the hash that this message's sender signs, which covers every field except `signature`. The entries of `justifications` are
+    /// sorted by recipient index before hashing.
     pub(crate) fn digest(&self) -> Digest {
         let mut justifications = self.justifications.clone();
         justifications.sort_by_key(|justification| justification.member);

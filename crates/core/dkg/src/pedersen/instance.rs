@@ -107,8 +107,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Checks and stores a peer's message. Ignores the message if all operators have already finished the protocol for this instance's
-    /// validator.
+    /// Checks and stores a peer's key generation message. An `Instance` handles one validator's key, and ignores further messages once all
+    /// operators have their shares of that key.
     pub(super) fn take(
         &mut self,
         plan: &Plan,
@@ -170,7 +170,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Reports to all operators which dealers have sent us a valid share.
+    /// Reports to all operators whether each secret share that this node received was valid. There is one verdict per dealer (an operator
+    /// that hands out shares).
     fn send_responses(&mut self, plan: &Plan, ceremony_keys: &CeremonyKeys, out: &mut Vec<Output>) {
         let mut responses = Vec::new();
         let mut accused = Vec::new();
@@ -218,8 +219,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Checks that each accused dealer has revealed valid shares. If this node is one of the accusers, stores the share that the dealer has
-    /// revealed for this node.
+    /// Checks the secret shares that were revealed in answer to complaints. `accusations` maps each operator that handed out shares to the
+    /// recipients that reported theirs as invalid or missing. If this node is one of those recipients, it adopts the revealed share.
     fn check_justifications(
         &mut self,
         plan: &Plan,
@@ -308,7 +309,7 @@ impl Instance {
         self.received.deals.of(peer).is_some() || self.received.responses.of(peer).is_some()
     }
 
-    /// The operators whose messages are missing.
+    /// Returns the operators that the current round of this validator's key generation is waiting for.
     pub(super) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         self.received.missing(plan)
     }

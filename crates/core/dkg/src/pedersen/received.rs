@@ -24,7 +24,7 @@ pub(super) struct Received {
     pub(super) deals: PerOperator<Recorded<ReceivedDeal>>,
     /// For each share recipient, the dealers that it accuses of sending it an invalid share or none.
     pub(super) responses: PerOperator<Recorded<Vec<PeerIndex>>>,
-    /// The shares that accused dealers have revealed.
+    /// The secret shares that each operator has revealed, after their recipients complained that they were invalid or missing.
     pub(super) justifications: PerOperator<Recorded<RevealedShares>>,
 }
 
@@ -47,7 +47,8 @@ pub(super) struct ReceivedDeal {
 pub(super) type RevealedShares = BTreeMap<u32, [u8; 32]>;
 
 impl Received {
-    /// Verifies and stores a peer's message. Ignores a duplicate.
+    /// Checks that a peer's Pedersen key generation message is well formed and signed with that peer's one-time key, and stores it. Ignores
+    /// a duplicate.
     pub(super) fn verify_and_store(
         &mut self,
         (plan, ceremony_keys, validator): (&Plan, &CeremonyKeys, u32),
@@ -100,8 +101,8 @@ impl Received {
         accusations
     }
 
-    /// Finds the earliest incomplete round, and returns the operators that this round is waiting for. The rounds are deals, responses and
-    /// justifications.
+    /// Finds the earliest incomplete round, and returns the operators that this round is waiting for. In the three rounds, operators send
+    /// secret shares (deals), report whether those were valid (responses), and reveal the disputed ones (justifications).
     pub(super) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let dealers = self.deals.missing(plan.dealers());
         if !dealers.is_empty() {
@@ -125,7 +126,8 @@ impl Received {
 }
 
 impl<T> PerOperator<Recorded<T>> {
-    /// Whether this is the operator's first message of its kind. Fails if the operator has already sent a different message.
+    /// Returns true if no message from operator `from` is stored here yet, and false if the stored one has the same `digest`. Fails if the
+    /// digests differ, because an operator may send only one message of each type per validator.
     fn is_first_message(&self, from: PeerIndex, digest: Digest, validator: u32) -> Result<bool, Cause> {
         match self.of(from) {
             None => Ok(true),
@@ -174,7 +176,8 @@ fn read_deals(
     Ok(ReceivedDeal { commitment, share })
 }
 
-/// Our share from the dealer, if it can be decrypted and matches the commitment.
+/// Extracts this node's secret share from `deals`, the encrypted shares that one operator sent. Returns `None` if it is missing, cannot be
+/// decrypted, or does not match `commitment`, the sender's polynomial commitment.
 fn own_share(
     plan: &Plan,
     ceremony_keys: &CeremonyKeys,

@@ -29,7 +29,8 @@ use super::{OldCluster, Plan, Purpose, nodes_by_index};
 pub struct RunningCluster {
     /// The cluster's current lock. The caller must have verified the lock, or trust it.
     pub lock: Lock,
-    /// This node's share of each validator, in the lock's order; empty if the node joins.
+    /// This node's key share for each validator, in the order in which the cluster lock lists the validators. Empty if this node is joining
+    /// the cluster.
     pub shares: Vec<SecretKey>,
     /// The network that the cluster validates on.
     pub network: Network,
@@ -40,7 +41,7 @@ pub struct RunningCluster {
 /// A change to a running cluster that requires a ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Add validators, one for each pair of addresses. The existing key shares do not change.
+    /// Add validators, one for each pair of fee recipient and withdrawal address. The existing key shares do not change.
     AddValidators(Vec<ValidatorAddresses>),
     /// Generate new key shares for the same operators.
     Reshare,
@@ -75,21 +76,23 @@ pub enum Compatibility {
     WithCharon,
 }
 
-/// Why a requested change to a running cluster is impossible, such as adding validators, removing an operator or resharing the keys.
+/// Why a requested change to a running cluster is impossible. Such changes include adding validators, removing an operator and resharing
+/// the keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum ChangeError {
-    /// The current lock or the new one is invalid.
+    /// The cluster lock or cluster definition is invalid, either before or after the change.
     Cluster(#[from] Error),
     /// The change refers to an operator that is not in the lock.
     NoSuchOperator(PeerIndex),
     /// One of this node's key shares is missing, or belongs to another operator.
     Shares(usize),
-    /// This node is joining the cluster, but already has key shares.
+    /// This node is joining the cluster, but already has key shares. A joining node must start with none, since the current cluster lock
+    /// assigns it none.
     HasShares,
     /// The change specifies no operator or validator.
     Nothing,
-    /// The participants hold fewer old shares than the old threshold.
+    /// Too few existing operators take part in the key ceremony. Their number must reach the cluster's current signing threshold.
     TooFewShares {
         /// The number of old operators that take part.
         present: usize,
@@ -100,7 +103,7 @@ pub enum ChangeError {
     Threshold {
         /// The requested threshold.
         threshold: u8,
-        /// The number of remaining operators.
+        /// The number of operators that remain in the cluster after the removal.
         operators: usize,
         /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
@@ -110,14 +113,15 @@ pub enum ChangeError {
     KeptThreshold {
         /// The number of operators after the change.
         operators: usize,
-        /// The quorum of the enlarged cluster, which is the lowest safe threshold.
+        /// The lowest safe signing threshold once the operators are added. It equals the consensus quorum for that many operators.
         minimum: usize,
     },
     /// The change would remove every operator.
     NoOperator,
     /// The cluster has a single operator. That operator's share is the whole key, so resharing cannot invalidate the share.
     SingleOperator,
-    /// Validators cannot be added, because definitions up to v1.4 have a single pair of addresses for all validators.
+    /// Validators cannot be added, because cluster definitions up to v1.4 have a single fee recipient and withdrawal address for all
+    /// validators.
     Version,
 }
 
@@ -251,7 +255,10 @@ impl Outcome {
         Ok(dealers)
     }
 
-    /// Applies `change` to the definition `before`, whose signing threshold is `threshold`.
+    /// Works out the result of applying `change` to the current cluster definition, `before`.
+    ///
+    /// `threshold` is the current signing threshold. If adding operators requires a higher one, it is raised, unless `compatibility` allows
+    /// for Charon nodes. They cannot raise it, so the change then fails.
     fn of(
         before: &Definition,
         change: &Change,
@@ -373,9 +380,10 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     Ok(())
 }
 
-/// Prepares a changed definition for the new lock, and runs the checks that a node runs at startup.
+/// Prepares a changed cluster definition for use in the new cluster lock, and runs the checks that a node runs at startup.
 ///
-/// The wallets' signatures covered the old definition, so they are removed. Each operator's entry keeps only its ENR.
+/// The creator and the operators may have signed the old definition with their Ethereum wallets. Those signatures do not cover the new one,
+/// so they are removed. Each operator's entry keeps only its ENR.
 fn finalize_definition(mut definition: Definition) -> Result<Definition, ChangeError> {
     definition.creator = Creator::default();
     for operator in &mut definition.operators {

@@ -1,4 +1,4 @@
-//! Tracks the requests to several beacon nodes for one duty's value, and holds their responses until one is chosen.
+//! Tracks the requests to several beacon nodes for one duty's block or attestation data, and holds their responses until one is chosen.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,11 @@ use qbft::Time;
 
 use crate::{BeaconNodeId, FetchInfo, Value};
 
-/// The requests to several beacon nodes for one duty's value.
+/// The parallel requests to several beacon nodes for one duty's block or attestation data.
 #[derive(Debug, Default)]
 pub(crate) struct FanOut {
-    /// When this node started to query its beacon nodes in parallel. `None` once a response was chosen, or none could be obtained.
+    /// When this node started to query its beacon nodes in parallel for the duty's block or attestation data. `None` once it has picked the
+    /// response to use, or could not obtain any.
     pub(crate) since: Option<Time>,
     /// When to reassess the requests for the duty's block or attestation data, even if no further response has arrived. The node may then
     /// query another beacon node, or settle for a response that it has.
@@ -24,8 +25,10 @@ pub(crate) struct Request {
     pub(crate) at: Time,
     /// The head that the beacon node had announced when the request was sent.
     pub(crate) head: Option<Root>,
-    /// The number of requests sent to this beacon node since this node last began querying its beacon nodes in parallel for the duty
-    /// (`FanOut::open`).
+    /// How many requests this beacon node has been sent in the current attempt to fetch the duty's data from several beacon nodes (a
+    /// fan-out).
+    ///
+    /// A new fan-out starts the count again. If this beacon node's request is still in flight at that point, its count carries over.
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,

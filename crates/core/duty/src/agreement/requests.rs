@@ -14,8 +14,8 @@ const BETWEEN_PASSES_MS: i64 = 1_000;
 
 /// A peer that requests the same consensus value (such as a block) this many times on one connection is reported as flooding.
 ///
-/// An honest peer sends at most `PASSES` requests before consensus decides, and `PASSES` more afterwards. Each may arrive twice after a
-/// reconnection. The limit is twice that total of 4 × `PASSES`.
+/// An honest peer asks each node up to `PASSES` times before consensus decides, and as often again afterwards. A reconnection can duplicate
+/// each request, which makes 4 × `PASSES`. The limit is twice that.
 const TOO_MANY: u8 = 8 * PASSES;
 
 /// Tracks one duty's requests, to and from peers, for consensus values (such as blocks) that a node knows only by hash. Memory use is
@@ -23,7 +23,7 @@ const TOO_MANY: u8 = 8 * PASSES;
 #[derive(Debug, Default)]
 pub(crate) struct ValueRequests {
     wanted: BTreeMap<Hash, Wanted>,
-    /// How often each peer has requested each value on its current connection.
+    /// How many times each peer has requested each consensus value (such as a block) on its current connection. Used to detect flooding.
     received: BTreeMap<(PeerIndex, Hash), u8>,
 }
 
@@ -98,7 +98,8 @@ impl ValueRequests {
         }
     }
 
-    /// Returns the hashes of the missing values that should be requested from another peer now.
+    /// Returns the hashes of the consensus values (such as blocks) that this node knows only by hash, and should now request from the next
+    /// peer.
     pub(crate) fn due(&self, now: Time) -> Vec<Hash> {
         let is_due = |wanted: &Wanted| wanted.retry_at.is_some_and(|at| at <= now);
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()

@@ -1,32 +1,38 @@
-//! The adaptive timeout after which a node requests that its peers skip the current consensus round.
+//! The timeout after which a node asks its peers to skip a stalled consensus round and move on to the next leader. It grows when rounds
+//! keep timing out, to adapt to a slow network.
 
 use qbft::{Hash, Round, Time};
 
-/// The maximum number of times that the timeout for skipping a consensus round doubles. A longer timeout would have no effect: QBFT's own
-/// round timer would end the round first, even when that timer is slowed down for a high-latency network.
+/// The maximum number of times that the skip timeout doubles. That is how long a node waits before asking its peers to end a stalled
+/// consensus round early.
+///
+/// A longer timeout would have no effect. Each QBFT round also has a fixed deadline, which would come first even if rounds are lengthened
+/// for a high-latency network.
 const MOST_DOUBLINGS: u32 = 10;
 
 /// Tracks how long a node waits for progress in each round of one consensus instance. After that, it asks its peers to move on to a later
 /// round without waiting for the QBFT round timer.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
-    /// Whether this node asks its peers to skip consensus rounds that time out.
+    /// Whether this node asks its peers to skip a stalled consensus round, instead of waiting for the round's deadline.
     ///
-    /// Skipping extends the protocol of Charon (Obol's distributed validator client), so it is not turned on while a peer that lacks the
-    /// extension is connected. Once on, it stays on for this consensus instance, even if such a peer connects.
+    /// It is not turned on while a peer without support for skipping is connected, such as one that runs Obol's Charon client.
     ///
-    /// Each QBFT round has a fixed deadline, so after several skips the current round's deadline is far away. If skipping could turn off,
-    /// any peer could stall the cluster until that deadline by claiming to lack the extension.
+    /// Once on, it stays on for this consensus instance. Deadlines are fixed by round number, so after a few skips the next one is far
+    /// away. If skipping could turn off, a peer could stall the cluster until then by claiming not to support it.
     pub(crate) is_on: bool,
     /// When this node will give up on the current round and ask its peers to skip it. The deadline is recomputed before the node acts on
     /// it, because a new round or proposal restarts the timeout.
     pub(crate) check_at: Option<Time>,
     /// The current round, the hash of its proposal if there is one, and when either last changed. The timeout is measured from that time.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How many times the base timeout is already doubled when this consensus instance starts. It comes from how long the last decided duty
-    /// of this kind needed, so that a slow network does not lose the same rounds again.
+    /// The initial backoff of the timeout for skipping a stalled round, as a number of doublings.
+    ///
+    /// It is carried over from the last decided duty of this kind. That way, on a slow network, each duty does not waste its first rounds
+    /// on a timeout that is too short.
     remembered: u32,
-    /// The number of rounds in which the timeout has expired.
+    /// The number of rounds in which this node's wait for progress has timed out. The timeout doubles after every f + 1 such rounds, where
+    /// f is the number of faulty nodes tolerated.
     exhausted: u32,
     /// The number of consecutive round leaders needed to include at least one honest node. This is f + 1, where f is the number of faulty
     /// nodes that the cluster tolerates.
@@ -69,23 +75,23 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that a round has reached its QBFT deadline.
+    /// Records that a round has reached its fixed QBFT deadline.
     ///
-    /// This node also runs an adaptive *skip timeout*, after which it asks its peers to end a round early. The skip timeout doubles after
-    /// repeated expiries. If it is still running at the QBFT deadline, this counts as an expiry too. Otherwise the skip timeout would stop
-    /// growing once it was longer than a QBFT round.
+    /// The node also has its own timeout for ending a stalled round early, which doubles after repeated expiries. If that timeout is still
+    /// running, this counts as one expiry. That lets it keep growing even when it is longer than a QBFT round.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
         }
     }
 
-    /// Returns how many times the base timeout, `first_ns`, should be doubled for the next duty of this kind. The aim is the shortest
-    /// timeout that covers `took_ns`, the duration of the round that reached the decision. Earlier rounds that failed, as in an outage, are
-    /// ignored.
+    /// Returns the initial round timeout for the next duty of this kind, as a number of doublings of `first_ns`.
     ///
-    /// The starting timeout can at most halve from one duty to the next. It also never exceeds the current timeout, so a Byzantine leader
-    /// cannot raise it by delaying its round to the last moment.
+    /// It is the shortest timeout that covers `took_ns`, the duration of the round that reached the decision, within two limits:
+    ///
+    /// - It is at least half of this duty's initial timeout.
+    /// - It is at most the timeout that this duty ended with. So a Byzantine leader cannot raise it by delaying its round to the last
+    ///   moment.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

@@ -23,8 +23,8 @@ pub struct ConsensusRules {
     pub block_extra: Extra,
     /// Whether this node supports only Charon's consensus protocol, or also Phalanx's faster one.
     pub protocol: Protocol,
-    /// Whether this node's validator client cannot sign blinded blocks. Leaders normally blind their blocks before sending them, but none
-    /// does while such a node is connected.
+    /// True if this node's validator client can sign only full blocks. A consensus leader normally proposes its block in blinded form, but
+    /// sends the full block while any node with this setting is connected.
     pub needs_full_blocks: bool,
 }
 
@@ -34,13 +34,15 @@ pub enum Protocol {
     /// The node supports only the QBFT protocol of Obol's Charon client, as earlier Phalanx releases did. Every consensus message carries
     /// the full data that it votes on, and a round that fails always runs until its timer expires.
     Charon,
-    /// The node supports Phalanx's fast protocol as well as Charon's. It uses the fast protocol unless a connected peer supports only
-    /// Charon's (docs/protocol/fast-protocol.md).
+    /// The node supports both the QBFT protocol of Obol's Charon client and Phalanx's faster variant, in which votes carry only hashes and
+    /// stalled rounds can be skipped (docs/protocol/fast-protocol.md). It uses the faster one unless a connected peer supports only
+    /// Charon's.
     Fast,
 }
 
 impl ConsensusRules {
-    /// The rules of `/charon/consensus/qbft/2.0.0` (docs/protocol/wire.md 4.4 and 4.6).
+    /// The leader order, round timer and protocol of Obol's Charon client, whose consensus protocol ID is `/charon/consensus/qbft/2.0.0`
+    /// (docs/protocol/wire.md 4.4 and 4.6).
     pub const CHARON: ConsensusRules = ConsensusRules {
         leaders: LeaderOrder::Rotating { offset: 0 },
         round_ms: Timer::CHARON_ROUND_MS,
@@ -72,18 +74,18 @@ pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
 }
 
 /// Returns the time until which a node rejects values that conflict with its own beacon node's view, such as an attestation to an unknown
-/// head.
+/// head. By then, an honest leader should have had a turn, and lagging beacon nodes have had time to catch up.
 ///
-/// This is the scheduled end of the first [`strict_rounds`] consensus rounds. Skipping rounds does not move it.
+/// This is the scheduled deadline of round number [`strict_rounds`], even if the nodes agree to end rounds early.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns the least time that a leader must be given for its round to count as a fair chance to propose. It is measured from when a quorum
-/// enters the round. A node relaxes validation once f + 1 leaders have had such a chance.
+/// Returns how much of a round must remain, once a quorum has entered it, for its leader to count as having had a turn. After f + 1
+/// leaders' turns, a node may accept values that differ from its beacon node's view.
 ///
-/// The result is a little under half a round, because an honest leader may get only half. Deadlines are fixed, so a round that was extended
-/// can eat into the next leader's time.
+/// This is a little under half a round. An honest leader may get only half, because deadlines are fixed and the previous round may have
+/// overrun.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

@@ -21,8 +21,8 @@ pub(crate) type Excess = (PeerIndex, DutyFault);
 #[derive(Debug)]
 pub(crate) struct ValueStore {
     entries: BTreeMap<Hash, Entry>,
-    /// For each peer, the number and total size of the values that it was the first to refer to in a signed consensus message. Both totals
-    /// are limited, so that no peer can exhaust this node's memory.
+    /// For each peer, the number and total size of the consensus values (such as blocks) that it introduced, by being the first to sign a
+    /// message with their hash. Both totals are limited, so that no peer can exhaust this node's memory.
     named: BTreeMap<PeerIndex, Named>,
     peers: usize,
 }
@@ -34,10 +34,10 @@ struct Entry {
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
-    /// The peers that sent a message referring to this value while this node had only its hash, in order of arrival.
+    /// The peers that sent a consensus message with the hash of `value` before this node had the data itself, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The first peer that signed a consensus message with this value's hash while the value itself was missing. When the value arrives,
-    /// its size counts against that peer's limit, `MOST_NAMED_BYTES`.
+    /// The first peer that signed a consensus message with the hash of `value` before this node had the data itself. That peer introduced
+    /// the data, so when it arrives, its size counts against that peer's memory quota, `MOST_NAMED_BYTES`.
     namer: Option<PeerIndex>,
     /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
@@ -49,20 +49,21 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Named {
     values: usize,
-    /// The total encoded size of the values that this peer was the first to refer to in a signed consensus message. It counts towards the
-    /// peer's limit, `MOST_NAMED_BYTES`. Each value is also stored decoded, so actual memory use is about twice this.
+    /// The total encoded size of the consensus values (such as blocks) that one peer introduced, by being the first to sign a message with
+    /// their hash. It counts towards that peer's memory quota, `MOST_NAMED_BYTES`. Each value is also stored decoded, so actual memory use
+    /// is about twice this.
     bytes: usize,
 }
 
 /// How far this node has got in validating a consensus value, such as a proposed block, and whether it may vote for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ValueStatus {
-    /// The consensus instance has not requested validation of the value.
+    /// QBFT has not yet asked this node to validate the candidate data, such as a block.
     #[default]
     NotRequested,
-    /// This node cannot validate the value yet.
+    /// This node cannot validate the proposed data yet, because it is waiting for information, such as a beacon node's response.
     Waiting,
-    /// Slashing protection is checking whether the proposed value is safe to sign.
+    /// The slashing protection database is checking whether the proposed block or attestation data is safe to sign.
     Consulting,
     /// This node may send a PREPARE for the value.
     Accepted,
@@ -109,9 +110,10 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Records the hashes in a consensus message for which this node does not have the proposed data yet, and that `sender` delivered them.
+    /// Records the hashes in a consensus message whose data this node does not have yet, and that they came from the peer `sender`.
     ///
-    /// Fails if a signer has introduced too many different hashes. The error names that signer.
+    /// The message may embed votes that other peers signed. Each new hash counts against a limit for the peer that signed the vote
+    /// containing it. Fails, naming that peer, if it is over its limit.
     pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
         // An old peer may pass on a Byzantine peer's vote with a stray hash. Nobody needs that value, and it must not count against a limit.
         let votes = with_justification(message).filter(|vote| !has_stray_hash(vote));
@@ -131,10 +133,10 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether `signer` has reached its limit of new values in this duty's consensus. A value is new if no earlier message referred to it.
+    /// Whether `signer` has reached its limit of hashes that it was the first to mention in this duty's consensus.
     ///
-    /// The limit is 2n, for n peers. An honest peer adds at most one value per round, so it would need 2n rounds to reach the limit.
-    /// Consensus lasts that long only if Byzantine peers take turns leading the rounds.
+    /// The limit is twice the number of nodes. An honest peer adds at most one hash per round, and consensus lasts that many rounds only if
+    /// Byzantine peers take turns leading them.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
@@ -145,7 +147,8 @@ impl ValueStore {
         self.entries.entry(value.hash).or_default().value.get_or_insert(value);
     }
 
-    /// Whether this node has every value that the message and its justification refer to.
+    /// Whether this node has the full data, such as a block, for every hash in this consensus message. That includes the hashes in its QBFT
+    /// justification, the earlier votes attached to it as evidence.
     pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
         names(message).all(|(_, hash)| self.get(&hash).is_some())
     }
@@ -174,19 +177,24 @@ impl ValueStore {
         }
     }
 
-    /// The first leader that this node has seen propose the value.
+    /// Returns the first consensus round leader that this node saw propose the data (such as a block) with this `hash`.
     pub(crate) fn proposer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.proposer
     }
 
-    /// Returns the leader that originally chose the value. QBFT requires later leaders to re-propose a prepared value, so this is `None` if
-    /// this node has only seen such re-proposals.
+    /// Returns the consensus round leader that originally chose the data (such as a block) with this `hash`.
+    ///
+    /// QBFT requires later leaders to re-propose data that a quorum has prepared. Returns `None` if the first proposal that this node saw
+    /// was such a re-proposal, or if it has seen none.
     pub(crate) fn author(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash).filter(|entry| !entry.is_inherited)?.proposer
     }
 
-    /// Records which nodes support which value in the message and its justification. Returns true if a value that still needs validation
-    /// has just reached f + 1 supporters, or a quorum.
+    /// Records which nodes have proposed or voted for which consensus value, according to the message and the votes attached to it.
+    ///
+    /// Returns true if the caller should validate a value again, because its number of supporters has just reached one of two levels: f +
+    /// 1, which includes an honest node, or a quorum. With such support, this node may accept a value that differs from its beacon node's
+    /// view.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
         let enough = [qbft::faults(self.peers) + 1, qbft::quorum(self.peers)];
         let mut has_changed = false;
@@ -209,7 +217,8 @@ impl ValueStore {
         }
     }
 
-    /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest node has accepted it.
+    /// Whether f + 1 nodes have proposed or voted for the data (such as a block) with this `hash`, where f is the number of faulty nodes
+    /// tolerated. If so, at least one honest node has accepted it.
     pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
@@ -236,13 +245,14 @@ impl ValueStore {
         self.named.clear();
     }
 
-    /// Returns, for each peer, the total size of this duty's values that the peer was the first to refer to. These bytes count towards the
-    /// peer's limit, `MOST_NAMED_BYTES`.
+    /// Returns, for each peer, the total size of this duty's consensus values (such as blocks) that it introduced, by being the first to
+    /// sign a message with their hash. These bytes count towards the peer's memory quota, `MOST_NAMED_BYTES`.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
 
-    /// Returns the values that an outgoing message refers to: those that this node has, and the hashes of those that are missing.
+    /// Looks up the data, such as blocks, for every hash in `draft`, a consensus message that this node is about to send. Returns the data
+    /// that this node has, and the hashes for which it has none.
     pub(crate) fn named_by(&self, draft: &qbft::Draft) -> (Vec<Value>, Vec<Hash>) {
         let own = [draft.value, draft.prepared_value].into_iter().flatten();
         let named: BTreeSet<Hash> = own.chain(draft.justification.iter().flat_map(hashes)).collect();
@@ -268,13 +278,14 @@ impl ValueStore {
         }
     }
 
-    /// Returns the values to validate again: those that could not be validated yet, and those rejected for a temporary reason.
+    /// Returns the hashes of the consensus values (such as blocks) whose validity is still open: this node could not check them yet, or
+    /// rejected them for a temporary reason. They must be validated again.
     pub(crate) fn open(&self) -> Vec<Hash> {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
     /// Returns the consensus value with this hash if this node has it and must validate it again. That is the case if validation is waiting
-    /// for information, such as a beacon node's response, or has rejected it for a reason that may pass (`is_temporary`).
+    /// for information, such as a beacon node's response, or has rejected it for a temporary reason (`is_temporary`).
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -319,8 +330,8 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
 /// Whether the message's signer set a hash field that is unused in that kind of message, such as `prepared_value` in a COMMIT. Also checks
 /// the same signer's messages in the justification. No honest node does this.
 ///
-/// This is harmful because peers that speak only Charon's protocol need a value attached for every hash. If the stray hash has no value, no
-/// message that includes this one in its justification can be sent to them.
+/// Such a message could not be forwarded as justification to peers that use the protocol of Obol's Charon client. They require the data for
+/// every hash, and a stray hash may have none.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }
@@ -334,10 +345,10 @@ fn has_stray_hash(vote: &Message) -> bool {
     unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)
 }
 
-/// Returns the peer that introduced (named) `hash` in `message`, and whose memory quota therefore pays for the data with that hash.
+/// Returns the peer that signed the first vote in `message` that mentions `hash`. The message's own vote comes first, followed by the votes
+/// in its QBFT justification.
 ///
-/// This is the signer of the first vote that refers to `hash`. The search starts with `message` itself, and continues with the votes in its
-/// QBFT justification.
+/// Each peer may make this node store only a limited amount of data. The data for `hash` counts against the returned peer's limit.
 pub(crate) fn namer_in(message: &Message, hash: &Hash) -> Option<PeerIndex> {
     names(message).find(|(_, named)| named == hash).map(|(signer, _)| signer)
 }

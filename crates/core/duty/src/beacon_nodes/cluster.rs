@@ -27,11 +27,13 @@ pub struct Side {
     pub checkpoints: Checkpoints,
     /// The cluster nodes on this side of the chain split. A node with several beacon nodes is on the side that wins the vote among them.
     pub nodes: Vec<PeerIndex>,
-    /// The beacon nodes that report `checkpoints`, each with the cluster node that it belongs to.
+    /// The beacon nodes on this side of the chain split, each with the cluster node that it belongs to. They all report this side's source
+    /// and target checkpoints.
     pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
 }
 
-/// The latest beacon node report from each node, including this one, and any chain split that the reports show.
+/// What each cluster node, including this one, last reported about its beacon nodes: their clients, health and checkpoints. Also tracks any
+/// chain split that the reports show.
 #[derive(Debug)]
 pub(crate) struct ClusterBeaconNodes {
     reports: Vec<Option<BeaconReport>>,
@@ -59,7 +61,8 @@ impl ClusterBeaconNodes {
         &self.reports
     }
 
-    /// Stores a node's report. Returns true if its checkpoints differ from those in the node's previous report.
+    /// Stores a cluster node's report on the state of its beacon nodes. Returns true if its source and target checkpoints differ from those
+    /// in the node's previous report.
     pub(crate) fn note_report(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
         let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
         report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
@@ -73,7 +76,7 @@ impl ClusterBeaconNodes {
     }
 
     /// Forgets the head and checkpoints that a disconnected node reported. The record of which consensus and execution clients it runs is
-    /// kept, because a restart does not change the cluster's exposure to client bugs.
+    /// kept. The node may just be restarting, which does not change the cluster's exposure to client bugs.
     pub(crate) fn disconnect(&mut self, node: PeerIndex) {
         if let Some(Some(report)) = self.reports.get_mut(usize::from(node.0)) {
             report.confirmed = None;
@@ -84,15 +87,18 @@ impl ClusterBeaconNodes {
         }
     }
 
-    /// Whether two different consensus clients and two different execution clients have reported these checkpoints.
+    /// Whether these checkpoints pass the client diversity check: beacon nodes in the cluster with at least two different consensus clients
+    /// and two different execution clients have reported them.
     pub(crate) fn is_diverse(&self, checkpoints: Checkpoints) -> bool {
         let endpoints = self.reports.iter().flatten().flat_map(|report| &report.endpoints);
         let confirming = endpoints.filter(|endpoint| endpoint.checkpoints == Some(checkpoints));
         self.diverse.contains(&checkpoints) || are_diverse(confirming.map(|endpoint| endpoint.clients))
     }
 
-    /// Returns whether two different consensus clients and two different execution clients have reported these checkpoints. A positive
-    /// result is cached, so that it still holds after the nodes have moved on to reporting newer checkpoints.
+    /// Returns whether at least two different consensus clients and two different execution clients have reported these checkpoints, so
+    /// that a bug in one client cannot account for them.
+    ///
+    /// A positive result is cached, so that it still holds after the cluster's beacon nodes have moved on to newer checkpoints.
     pub(crate) fn remember_if_diverse(&mut self, checkpoints: Checkpoints) -> bool {
         let is_diverse = self.is_diverse(checkpoints);
         if is_diverse && !self.diverse.contains(&checkpoints) {
@@ -109,11 +115,11 @@ impl ClusterBeaconNodes {
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns a slot that the peers' heads have reached, for detecting that this node's beacon nodes have fallen behind. It is the latest
-    /// slot before `present` reached by so many peers that the remaining nodes cannot form a quorum.
+    /// Returns a slot to compare this node's beacon nodes with, to detect that they have fallen behind the peers'. It is the latest slot
+    /// that so many peers' heads have reached that every quorum includes one of them.
     ///
-    /// If a peer's head is in the current slot (`present`), its previous head is used, because the new block may still be in transit to
-    /// this node. After a run of empty slots, counting that block would make this node look far behind.
+    /// A block of the current slot, `present`, may still be on its way to this node. So a peer with such a head counts with its previous
+    /// head. Otherwise this node would look far behind after a run of empty slots.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);

@@ -1,14 +1,15 @@
 //! A beacon node's health condition, which changes only on repeated evidence so that it does not flap.
 
-/// The number of consecutive good slots after which a beacon node is healthy again, unless it has relapsed recently.
+/// How many consecutive slots without a problem an unhealthy beacon node needs to count as healthy again. It needs more if it has failed
+/// again soon after an earlier recovery.
 const FIRST_PROBATION: u32 = 2;
 
 /// The maximum number of consecutive good slots that a beacon node needs to count as healthy again. The number needed doubles each time the
 /// beacon node fails again after a recovery.
 const LONGEST_PROBATION: u32 = 32;
 
-/// After this many consecutive healthy slots, a beacon node's earlier failures are forgotten, and its next recovery needs only
-/// `FIRST_PROBATION` good slots.
+/// After this many consecutive healthy slots, a beacon node's earlier failures are forgotten. If it fails again, it then needs only the
+/// minimum number of slots without a problem (`FIRST_PROBATION`) to count as healthy.
 const FORGIVEN_AFTER: u32 = 64;
 
 /// For how many consecutive slots an unhealthy beacon node must show a different problem before its reported `Condition` changes, for
@@ -21,7 +22,7 @@ pub enum Condition {
     /// The beacon node shows no problem.
     #[default]
     Healthy,
-    /// The beacon node is a spare, and is not queried because another one is healthy.
+    /// The beacon node is configured as a spare, for use only when others fail. It is not being queried, because another one is healthy.
     Idle,
     /// The beacon node reports that it is syncing.
     Syncing,
@@ -38,7 +39,7 @@ pub enum Condition {
 }
 
 impl Condition {
-    /// Every condition.
+    /// All beacon node health conditions, from best to worst.
     pub const ALL: [Condition; 8] = [
         Condition::Healthy,
         Condition::Idle,
@@ -71,7 +72,7 @@ pub(super) struct Steady {
     pub(super) condition: Condition,
     /// The beacon node's condition in the latest slot, before debouncing.
     pub(super) seen: Condition,
-    /// For how many consecutive slots the beacon node has been observed in the same condition, the one stored in `seen`.
+    /// For how many slots in a row the observed condition, `seen`, has stayed the same.
     streak: u32,
     /// One bit for each of the last four slots, set if the beacon node was not healthy in that slot.
     unhealthy_slots: u8,

@@ -1,4 +1,5 @@
-//! Takes a vote among a node's beacon nodes to settle what they report as a group, such as the checkpoints or the head.
+//! A cluster node can be configured with several beacon nodes. This module takes a vote among them to settle which answer to use, such as
+//! for the checkpoints or the head.
 
 use std::cmp::Reverse;
 

@@ -18,13 +18,14 @@ const REMEMBERED_HEADS: usize = 64;
 /// The maximum age, in slots, at which information from a beacon node counts as recent. It has two uses:
 ///
 /// - A head event is on time if its block is at most this old.
-/// - When this node's beacon nodes vote on source and target checkpoints, a failing one may still take part if its last response is at most
-///   this old.
+/// - This node takes a majority vote among its beacon nodes on the source and target checkpoints. A failing beacon node may keep its vote
+///   while its last response is at most this old.
 const GRACE_SLOTS: u64 = 2;
 
-/// The maximum age, in epochs, of a head block that counts as evidence of a fork between two beacon nodes. A fork is assumed if one has the
-/// block as its head, and the other has reached that slot without importing it. An older head may just mean that the first beacon node has
-/// stopped importing blocks.
+/// The maximum age, in epochs, of a head block that counts as evidence of a fork between two beacon nodes.
+///
+/// If A has the block as its head, and B has reached that slot without importing it, they are assumed to be on different forks. An older
+/// head may just mean that A has stopped importing blocks.
 const FORK_EPOCHS: u64 = 2;
 
 /// Everything that this node has observed about one of its beacon nodes.
@@ -56,8 +57,9 @@ pub(super) struct Endpoint {
     failed_slots: (Slot, Slot),
     /// Whether the beacon node's latest event or sync status was optimistic.
     is_optimistic: bool,
-    /// True if the beacon node announced a head but did not serve it: its latest attestation data pointed to a different block. The beacon
-    /// node then counts as unreliable, and its announced heads are not trusted while another beacon node is healthy.
+    /// True if the beacon node's latest attestation data votes for a different block than the one in its own head event.
+    ///
+    /// The beacon node then counts as unreliable, and its head events are not trusted while another beacon node is healthy.
     pub(super) is_unserved: bool,
     last_response_at: Option<Time>,
     /// A moving average of the response time for attestation data.
@@ -70,8 +72,10 @@ pub(super) struct Tip {
     pub(super) root: Root,
     /// Which of this node's other beacon nodes have also been seen with the block `root` in their chain. One bit per `BeaconNodeId`.
     sharers: u64,
-    /// The block's slot, if its head event arrived at most `GRACE_SLOTS` slots after that slot. Otherwise `None`, as for the old heads that
-    /// a beacon node announces while catching up.
+    /// The slot of this head block. Used to detect a fork: another beacon node has reached this slot without importing the block.
+    ///
+    /// `None` unless the head event arrived within `GRACE_SLOTS` of that slot. This rules out the old heads that a beacon node announces
+    /// while catching up.
     timely_slot: Option<Slot>,
 }
 
@@ -219,8 +223,10 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
-    /// If the beacon node has announced two or more verified (not optimistic) blocks for `slot`, returns those that its latest attestation
-    /// data does not vote for. Otherwise returns nothing.
+    /// Returns the head blocks for `slot` that the beacon node announced, but that its latest attestation data does not vote for. Used to
+    /// detect an unreliable beacon node.
+    ///
+    /// Optimistic heads are ignored. Returns nothing unless the beacon node announced at least two heads for `slot`.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
         let has_several = of_slot().count() > 1;
@@ -228,7 +234,7 @@ impl Endpoint {
         of_slot().map(|head| head.root).filter(move |root| has_several && Some(*root) != served)
     }
 
-    /// Returns the number of verified heads after `slot` that the beacon node has announced.
+    /// Returns the number of non-optimistic heads after `slot` that the beacon node has announced.
     pub(super) fn heads_after(&self, slot: Slot) -> usize {
         self.heads.iter().filter(|head| head.slot > slot && !head.is_optimistic).count()
     }
@@ -276,7 +282,7 @@ impl Endpoint {
     }
 
     /// Whether attestation data for `slot` or later was requested from this beacon node, or received from it. Responses count too, because
-    /// some requests may go to any beacon node, and only the response shows which one was used.
+    /// some requests are not addressed to a specific beacon node, and only the response shows which one handled them.
     pub(super) fn was_queried_for(&self, slot: Slot) -> bool {
         self.requested.map(|(requested, _)| requested).max(self.latest_vote().map(|vote| vote.slot))
             >= Some(slot)
@@ -288,8 +294,8 @@ impl Endpoint {
 
     /// Whether the beacon node can be expected to return attestation data. False in two cases:
     ///
-    /// - Its latest request failed. But if the failures were all in one slot and it still reports its sync status, it counts as responsive
-    ///   while the next request is pending.
+    /// - Its latest request failed. It gets a second chance while a new request is pending, provided that all its failures were in one slot
+    ///   and it still reports its sync status.
     /// - It looks hung: a request has been pending for a whole slot, and no other response or event has arrived recently.
     pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
@@ -302,10 +308,10 @@ impl Endpoint {
 
     /// Whether this beacon node takes part in the majority vote among this node's beacon nodes on the epoch's checkpoints.
     ///
-    /// A responsive beacon node takes part. One that is reachable but keeps returning errors is normally dropped after a short time.
+    /// A responsive beacon node takes part. One that keeps returning errors is dropped after a short time, unless `insists` returns true.
     ///
-    /// `insists` must return true if the beacon node may be on a different fork from the others. It then keeps its vote despite the errors,
-    /// because its fork could be the valid one. A client whose fork has few blocks believes that it is syncing, and rejects requests.
+    /// `insists` must return true if the beacon node may be on a different fork from the others. Its errors may then just mean that its
+    /// fork has so few blocks that it believes it is syncing. That fork could still be the valid one.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -327,11 +333,11 @@ impl Endpoint {
     /// Whether this beacon node and `other` are on different forks: `other` has reached the slot of this one's recent, verified head block,
     /// but has not imported that block.
     ///
-    /// Imports are known only from head events. If the events from `other` do not cover that slot, the answer is unknown, and the value of
-    /// `in_doubt` is returned.
+    /// This relies on head events, so there are two special cases:
     ///
-    /// Without a timely head event from this beacon node, slots are compared instead of blocks. The result is then true if the events from
-    /// `other` show that it skipped the slot of this one's head.
+    /// - If the events from `other` do not cover that slot, `in_doubt` is returned.
+    /// - If this beacon node has sent no timely head event, only its head's slot is used. The result is true if the events from `other`
+    ///   show no block in that slot.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -369,10 +375,10 @@ impl Endpoint {
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
     }
 
-    /// Whether the beacon node shows no sign of a problem. All of these must hold:
+    /// Whether the beacon node shows no sign of a problem, such as syncing, lagging or being on another fork. All of these must hold:
     ///
-    /// - It was healthy in the latest slot.
-    /// - Its debounced condition, which changes only after several slots, is healthy too.
+    /// - Its condition in the latest slot was `Healthy`.
+    /// - Its longer-term condition, which changes only after several slots, is `Healthy` too.
     /// - Its attestation data matches the head that it announced.
     pub(super) fn is_sound(&self) -> bool {
         [self.steady.condition, self.steady.seen] == [Condition::Healthy; 2] && !self.is_unserved

@@ -26,12 +26,13 @@ pub enum Harm {
 pub struct ClientRisk {
     /// Whether it is a consensus client or an execution client.
     pub layer: Layer,
-    /// The consensus or execution client implementation that poses the risk.
+    /// The consensus or execution client in which a bug could stop the cluster, or make it attest to an invalid fork.
     pub client: ClientCode,
     /// The harm that a bug in this client could cause.
     pub harm: Harm,
-    /// The nodes that would follow an invalid fork if `client` had a bug. If `harm` is [`Harm::Stop`], this also includes the nodes that
-    /// such a bug would merely halt.
+    /// The cluster nodes that a bug in `self.client` would affect. These are the nodes that would follow an invalid fork.
+    ///
+    /// If `harm` is [`Harm::Stop`], the list also has the nodes that would merely stop attesting.
     pub nodes: Vec<PeerIndex>,
     /// The nodes that are advised to switch away from this client. They are a minimal set whose switch would reduce the harm that a bug in
     /// the client could do to the cluster.
@@ -40,7 +41,7 @@ pub struct ClientRisk {
     pub instead: Option<ClientCode>,
 }
 
-/// The cluster's exposure to a bug in any single consensus or execution client.
+/// Lists the consensus and execution clients in which a single bug could stop the cluster, or make it attest to an invalid fork.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exposure {
     /// The clients whose bugs could harm the cluster, worst first.

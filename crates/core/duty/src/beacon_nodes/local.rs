@@ -32,8 +32,8 @@ pub struct Ranking {
     /// The beacon nodes to query only after all those in the `preferred` field have failed, best first. A "block not found" response does
     /// not count as a failure.
     pub reserve: Vec<BeaconNodeId>,
-    /// The beacon nodes that are on another fork, all of which are also in the last-resort list `reserve`. They receive submissions, but no
-    /// queries about the chain.
+    /// The beacon nodes that are on a different fork from the one that most of this node's beacon nodes follow. They receive submissions,
+    /// but no queries about the chain. All of them also appear in the `reserve` field, which lists the beacon nodes to try last.
     pub contradicted: Vec<BeaconNodeId>,
     /// Whether to subscribe to and poll the spare beacon nodes too. Main and fallback beacon nodes are always polled. Spares are those
     /// whose provider limits requests, so they are used only while too few others are healthy.
@@ -57,11 +57,11 @@ pub struct EndpointDetail {
 /// returned. The target changes when the epoch's first block arrives, so one of the two may simply predate that block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The attestation target that a peer proposed in consensus is the current one, and this node's attestation data is outdated. The local
-    /// beacon nodes verified the epoch's first block after they returned that data, and would now return the peer's target.
+    /// The peer's target is up to date, and this node's is outdated. This node fetched its attestation data before its beacon nodes had
+    /// verified the epoch's first block. They would now return the same target as the peer.
     Present,
-    /// The target proposed in cluster consensus is outdated. It was the target on this node's chain too, until its beacon nodes received
-    /// the epoch's first block.
+    /// The attestation target that a peer proposed in consensus is outdated, and this node's is current. This node's beacon nodes had the
+    /// same target as the peer until they received the epoch's first block.
     Previous,
 }
 
@@ -106,8 +106,9 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Applies `change` to one beacon node's state. Then, for each beacon node's latest verified head block, records which other local
-    /// beacon nodes have also had that block in their chain. This helps to tell a lagging beacon node from one on another fork.
+    /// Applies `change` to one beacon node's state. Then, for each beacon node's latest non-optimistic head, records which other local
+    /// beacon nodes have also had that block in their chain. A beacon node whose head the others once had is merely lagging, not on another
+    /// fork.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -136,7 +137,8 @@ impl LocalBeaconNodes {
         self.update(id, |endpoint, _| endpoint.note_request(slot, now));
     }
 
-    /// Records a beacon node's attestation data, or `None` if it failed to return verified data.
+    /// Records the result of requesting attestation data from beacon node `id`. `data` is `None` if the request failed, or if the beacon
+    /// node may not have verified the attested block's execution payload. Both count as failures.
     pub(crate) fn note_vote(
         &mut self,
         id: BeaconNodeId,
@@ -239,7 +241,8 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.is_responsive(now, &self.window))
     }
 
-    /// Whether no beacon node in use was healthy at the last review, in which case this node's view of the chain may be incomplete.
+    /// Whether no beacon node in use was healthy at the last health check, which runs once per slot. If so, this node's view of the chain
+    /// may be incomplete.
     pub(crate) fn are_all_unhealthy(&self) -> bool {
         let is_well = |endpoint: &Endpoint| {
             endpoint.steady.seen == Condition::Healthy && endpoint.steady.condition != Condition::Idle
@@ -251,7 +254,7 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.steady.condition == Condition::Idle)
     }
 
-    /// Returns the beacon nodes whose checkpoints still have to be requested in this slot.
+    /// Returns the beacon nodes that still have to be asked for this slot's attestation data, to learn their source and target checkpoints.
     pub(crate) fn unqueried(&self, slot: Slot, now: Time) -> Vec<BeaconNodeId> {
         let has_other = self.ids().any(|id| !self.is_idle(id) && self.is_responsive(id, now));
         let is_due = |(id, endpoint): &(BeaconNodeId, &Endpoint)| {
@@ -338,11 +341,11 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Returns true if `holds` is true for the majority of the local beacon nodes that vote on the checkpoints for `epoch`, as in
-    /// `confirmed`.
+    /// Returns true if most of this node's beacon nodes satisfy the predicate `holds`. Only those that have a say in the checkpoints for
+    /// `epoch` are counted. Returns false while a pending response could still change the outcome.
     ///
-    /// The rules in `elect` for priorities, ties and the configured quorum apply. Returns false while a pending response could still change
-    /// the outcome.
+    /// The counting follows `elect`: backup beacon nodes are counted only if no main one is, and the configured order breaks ties. If a
+    /// quorum is configured, at least that many beacon nodes must agree.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
@@ -389,8 +392,8 @@ impl LocalBeaconNodes {
     /// Returns the slot that a healthy beacon node's head should have reached. This is the later of the best local head and `of_peers`, a
     /// slot that an honest peer's head has reached.
     ///
-    /// If `of_peers` is `None`, the clock is the only outside reference. The result is then the current slot, once the best local head is
-    /// `BEHIND_CLOCK_EPOCHS` epochs old.
+    /// If `of_peers` is `None`, returns the slot of the best local head. But if that head is at least `BEHIND_CLOCK_EPOCHS` epochs old,
+    /// returns the current slot instead.
     fn expected_slot(&self, of_peers: Option<Slot>, now: Time) -> Option<Slot> {
         let best = self.best_slot(now);
         let present = self.window.slot_at(now);
@@ -442,9 +445,11 @@ impl LocalBeaconNodes {
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
-    /// Returns the beacon nodes that disagree with the others. Such a beacon node has different checkpoints, or is on a different fork: one
-    /// side has a block, and the other has passed that block's slot without importing it. A beacon node that merely lags is not listed, and
-    /// does not count against any other.
+    /// Returns the beacon nodes that disagree with the majority of this node's beacon nodes, by having different checkpoints or being on a
+    /// different fork. Two beacon nodes are on different forks if one has a block, and the other has passed that block's slot without
+    /// importing it.
+    ///
+    /// A beacon node that merely lags is not listed, and no other is listed just for differing from it.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);

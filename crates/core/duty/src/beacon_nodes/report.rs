@@ -11,11 +11,13 @@ use super::condition::Condition;
 /// takes part in that vote. So fallbacks count only if no main beacon node is usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A primary beacon node. This node accepts the source and target checkpoints that most of its main beacon nodes report.
+    /// A primary beacon node, which takes priority over fallbacks and spares. This node attests with the source and target checkpoints that
+    /// most of its main beacon nodes report.
     Main,
-    /// A fallback beacon node. It is subscribed to and queried like a main one, but its checkpoints never override those of a main one.
+    /// A fallback beacon node. It is subscribed to and queried like a main one. But it has a say in which source and target checkpoints
+    /// this node attests to only if no main beacon node is usable.
     Fallback,
-    /// A rate-limited beacon node, queried only while too few others are usable.
+    /// A beacon node whose provider limits requests. It is queried only while too few others are usable.
     Spare,
 }
 
@@ -36,8 +38,8 @@ impl Role {
 pub struct BeaconRules {
     /// Whether each beacon node is a main, fallback or spare one, indexed by [`BeaconNodeId`](crate::BeaconNodeId).
     ///
-    /// If empty, the duty engine accepts every beacon node response as is, and does no health monitoring. This is needed to replay duty
-    /// traces (recorded engine inputs) that list no beacon nodes.
+    /// The list is empty when replaying a duty trace (a recording of the duty engine's inputs) that names no beacon nodes. The duty engine
+    /// then accepts every beacon node response as is, and does no health monitoring.
     pub roles: Vec<Role>,
     /// How many beacon nodes must agree on the source and target checkpoints before this node accepts them. The number does not drop while
     /// beacon nodes are down. If `None`, the majority of those that respond is enough.
@@ -58,7 +60,7 @@ pub struct Checkpoints {
     /// The justified checkpoint. Once a validator has attested with this source, it cannot use an earlier source for a later target,
     /// because that would be a slashable surround vote.
     pub source: Checkpoint,
-    /// The checkpoint of the attestation's epoch.
+    /// The target checkpoint in an attestation's data: the epoch being attested in, and the block at its start.
     pub target: Checkpoint,
 }
 
@@ -81,8 +83,9 @@ pub struct SyncStatus {
 
 /// The report that a node sends to its peers about its beacon nodes. It contains no addresses.
 ///
-/// A false report can raise an alarm. It can also defeat the `two_clients` setting, by claiming that a second client agrees on the
-/// checkpoints. But it can never make the receiver accept checkpoints that the receiver's own beacon nodes do not support.
+/// A false report can trigger a warning, such as of a chain split. It can also defeat the `two_clients` setting, which requires different
+/// clients to agree on an attestation's source and target checkpoints. But it can never make the receiver accept checkpoints that the
+/// receiver's own beacon nodes do not support.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconReport {
     /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
@@ -94,16 +97,17 @@ pub struct BeaconReport {
     pub head_slot: Option<Slot>,
     /// How many of the sender's beacon nodes must agree on the checkpoints: its [`BeaconRules::quorum`] setting.
     pub quorum: Option<u8>,
-    /// Whether the sender requires different clients to agree on the checkpoints: its [`BeaconRules::two_clients`] setting.
+    /// Whether the sender requires two different consensus clients and two different execution clients to agree on an attestation's source
+    /// and target: its [`BeaconRules::two_clients`] setting.
     pub two_clients: bool,
 }
 
 impl BeaconReport {
-    /// The maximum number of beacon nodes in a report.
+    /// The maximum number of beacon nodes that a node lists in its `BeaconReport` to its peers.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether two reports about a node's beacon nodes give the same evidence of a chain split. They must have the same checkpoints. They
-    /// must also agree on which beacon nodes are only missing recent blocks (`is_trailing`), as opposed to being on another fork.
+    /// Whether two reports are equal in the fields that are used to detect a chain split. These are the confirmed checkpoints, and each
+    /// beacon node's checkpoints and `is_trailing` flag.
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
         let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))
@@ -115,12 +119,13 @@ impl BeaconReport {
 pub struct EndpointReport {
     /// Whether the sender's operator has configured this as a main, fallback or spare beacon node.
     pub role: Role,
-    /// The consensus and execution clients that it runs.
+    /// The consensus client that this beacon node runs, and the execution client behind it.
     pub clients: Clients,
     /// The beacon node's health, as assessed by the sender.
     pub condition: Condition,
     /// The beacon node's checkpoints for the current epoch.
     pub checkpoints: Option<Checkpoints>,
-    /// True if the beacon node is merely missing the latest blocks, so differing checkpoints do not indicate a chain split.
+    /// True if the beacon node is behind or unhealthy, and in either case is not on a fork of its own. Its checkpoints are then ignored
+    /// when looking for a chain split.
     pub is_trailing: bool,
 }

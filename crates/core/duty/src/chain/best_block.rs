@@ -5,8 +5,8 @@ use eth::Root;
 /// A claimed block value of 10,000 ETH or more is treated as a wrong unit or an overflow. No block has ever paid a tenth of that.
 const ABSURD_GWEI: u64 = 10_000_000_000_000;
 
-/// The plausibility limit for the value that a beacon node claims for a locally built block, as a multiple of the next best block's value.
-/// Higher claims are ignored. Payloads built from the same public mempool never differ that much, though builder bids can.
+/// If a beacon node claims that its locally built block is worth over this many times as much as the next best block, the claim is ignored.
+/// Payloads built from the same public mempool never differ that much. Builder bids can, so they are exempt.
 const INCREDIBLE_FACTOR: u64 = 1_000;
 
 /// A valid block, with the value that its beacon node claims for it.

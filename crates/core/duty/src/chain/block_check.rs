@@ -1,4 +1,8 @@
-//! Uses block headers to determine whether the beacon node knows a block, and where that block is in its chain.
+//! Uses block headers to check a block that a consensus proposal refers to. The check finds out whether the beacon node knows the block,
+//! and also:
+//!
+//! - For the head block of a proposed attestation, which target checkpoint goes with that head.
+//! - For the parent of a proposed block, how many blocks the proposal would orphan.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -20,7 +24,7 @@ pub struct BlockHeader {
     pub is_optimistic: bool,
 }
 
-/// A header to request from the beacon nodes.
+/// Selects which block header to request from the beacon nodes: by root, by slot, or the current head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderQuery {
     /// The block with this root, on any branch. When several beacon nodes are queried, [`prefers_header`](super::prefers_header) decides
@@ -58,22 +62,23 @@ enum Stage {
     Canonical(BlockHeader),
     /// The stage that requests this header's parent, to walk back from the block being checked towards its target checkpoint.
     Parent(BlockHeader),
-    /// The stage that requests the beacon node's head, when checking the parent of a proposed block. If the head's slot lies between the
-    /// parent's slot and the proposal's, the proposal would orphan at least one block.
+    /// The step in checking a proposed block's parent that requests the beacon node's head. If that head is newer than the parent but older
+    /// than the proposed block, the proposal would orphan it.
     Head,
-    /// The stage that finds out whether a proposed block would orphan one block or several. It is already known to orphan the beacon node's
-    /// head, so this stage requests the head's parent, which has this root.
+    /// The proposed block is known to orphan the beacon node's head. This stage requests the head's parent, which has this root, to see
+    /// whether it would be orphaned too.
     ///
-    /// If that block is also newer than the one that the proposal builds on, at least two blocks would be orphaned. Validation needs no
-    /// more exact count.
+    /// The search ends there, because validation only distinguishes one orphaned block from several.
     BeforeHead(Root),
 }
 
 type Progress = ControlFlow<(BlockStatus, BlockPosition), BlockCheck>;
 
 impl BlockCheck {
-    /// Starts checking whether the beacon node knows `block`, and where that block lies in its chain. `block` is the head of the
-    /// attestation, or the parent of the block, that was proposed in consensus for `duty`.
+    /// Starts checking whether the beacon node knows `block`, and where that block lies in its chain.
+    ///
+    /// If a block was proposed in consensus for `duty`, `block` is its parent. If attestation data was proposed, `block` is the head that
+    /// it votes for.
     pub fn new(duty: Duty, block: Root, spec: &Spec) -> BlockCheck {
         let first_slot = spec.first_slot(spec.epoch_of(duty.slot));
         BlockCheck { duty, first_slot, slot: duty.slot, stage: Stage::Block(block) }
@@ -89,10 +94,10 @@ impl BlockCheck {
         }
     }
 
-    /// Takes the response to the header request from `query`. Pass `None` if there is no such block or the request failed.
+    /// Advances the check with the header that `BlockCheck::query` asked for. Pass `None` if there is no such block or the request failed.
     ///
-    /// Returns `Continue` if another header is needed. Otherwise returns `Break` with the result: whether the beacon node knows the block
-    /// being checked, and where that block is in its chain.
+    /// Returns `Continue` if another header is needed, such as the block's parent. Otherwise returns `Break` with the result: whether the
+    /// beacon node knows the block being checked, and where that block is in its chain.
     pub fn on_header(self, header: Option<BlockHeader>) -> Progress {
         match self.stage {
             Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {
@@ -143,8 +148,8 @@ impl BlockCheck {
         }
     }
 
-    /// Whether the block proposed for this duty would orphan `block`, because `block` is later than the proposed block's parent and earlier
-    /// than the duty's slot. Always false if `block` is optimistic, meaning that its payload is not yet known to be valid.
+    /// Whether the block proposed for this duty would orphan `block`. That is the case if the slot of `block` lies strictly between those
+    /// of the proposed block and its parent. An optimistic `block` does not count, because its payload may turn out to be invalid.
     fn is_later(&self, block: &BlockHeader) -> bool {
         self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
     }

@@ -8,14 +8,15 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// For how long after an aggregation duty starts the node may repeat its beacon node request, to cover validators whose selection proofs
-/// completed during the first one.
+/// For how long after an aggregation duty starts the node may repeat its beacon node request for aggregates. It repeats the request if more
+/// validators turned out to be aggregators while the first was in flight.
 ///
-/// A later request might not return within the first consensus round, which would delay the aggregates that were already fetched.
+/// A request sent after this time might not return within the first consensus round, which would delay the aggregates that were already
+/// fetched.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
-    /// Starts an aggregation duty, or defers it until a validator is known to be selected.
+    /// Starts an aggregation duty, or defers it until one of the cluster's validators is known to be selected as an aggregator.
     pub(super) fn begin_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let proving = kinds::proving(duty);
         self.expect_assignments(proving, self.assignments(proving), out);
@@ -30,12 +31,11 @@ impl Engine {
         }
     }
 
-    /// Joins a consensus instance that a peer has started, although this node is still waiting to start the duty itself. For aggregation,
-    /// this node does not know yet that a validator is selected as an aggregator. For a payload attestation, it has not seen the slot's
-    /// block.
+    /// Joins the consensus that a peer has started for `duty`, if this node is still waiting for the event that normally starts it. For an
+    /// aggregation, that is a validator being selected as an aggregator. For a payload attestation, it is the slot's block arriving.
     ///
-    /// The peer has already seen that selection or block, and the cluster needs this node's vote. This node may never learn of the
-    /// selection itself, because a restart can lose its partial selection proofs.
+    /// The peer has already seen that event, and the cluster needs this node's vote. This node might never see it, for example if it lost
+    /// the partial selection proofs in a restart.
     pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
@@ -53,7 +53,8 @@ impl Engine {
         self.duties.get(&duty).is_some_and(awaits)
     }
 
-    /// Starts or resumes aggregation after selection proofs were completed.
+    /// Starts or resumes aggregation once partial selection proofs have been combined into full ones, which show who is an aggregator.
+    /// `proving` is the duty that signed those proofs.
     pub(super) fn aggregate_after_selection(&mut self, proving: Duty, out: &mut Vec<Output>) {
         let duty = kinds::aggregating(proving);
         if self.assignments(duty).is_empty() {
@@ -68,8 +69,8 @@ impl Engine {
         }
     }
 
-    /// Remembers the aggregators covered by the beacon node request for aggregates or sync contributions. This lets the node detect
-    /// aggregators that are selected while the request is in flight.
+    /// Remembers which aggregators this node is requesting aggregates or sync contributions for. If more validators are selected as
+    /// aggregators while the beacon node request is in flight, the node can then notice and repeat it.
     pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
         if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);

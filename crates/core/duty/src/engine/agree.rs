@@ -259,7 +259,8 @@ impl Engine {
         }
     }
 
-    /// Checks the value against the ledger, so that this node never sends a PREPARE for a value that would be slashable to sign.
+    /// Asks the slashing protection database whether the proposed data with hash `value` is safe to sign. This ensures that this node never
+    /// votes in consensus (with a QBFT PREPARE) for slashable data.
     fn consult_ledger(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(content) = self.content(duty, &value) else { return };
         let request = permit::request(duty, content, self.window.spec());

@@ -18,7 +18,8 @@ use crate::state::DutyState;
 use crate::window::Window;
 use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage, Reason, To, Value};
 
-/// The engine's view of the local and the peers' beacon nodes, and the state of their periodic polls and health reviews.
+/// The duty engine's view of the local and the peers' beacon nodes. Also tracks when to next poll the local ones and reassess their health,
+/// both of which happen once per slot.
 #[derive(Debug)]
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
@@ -57,8 +58,8 @@ impl BeaconWatch {
         Some(window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
-    /// Returns when to review beacon node health next: three quarters into the slot. By then the local beacon nodes have responded to the
-    /// slot's polls, and the peers have reported on their own beacon nodes.
+    /// Returns when to next reassess the beacon nodes' health: three quarters into the slot. By then the local beacon nodes have returned
+    /// the slot's attestation data, and the peers have reported on their own beacon nodes.
     pub(super) fn review_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
@@ -173,11 +174,11 @@ impl Engine {
         }
     }
 
-    /// Stops supporting attestation data in consensus if its source or target differs from `confirmed`, the checkpoints that this node's
-    /// beacon nodes now agree on. Discards this node's own data, and marks data that it had accepted from peers for validation again.
+    /// Stops voting in consensus for attestation data whose source or target differs from `confirmed`, the checkpoints that this node's
+    /// beacon nodes now agree on. This node's own data is discarded, and data accepted from peers must be validated again.
     ///
-    /// Otherwise this node would keep voting (PREPARE) for that data in later rounds. Several operators could then each accept the same
-    /// wrong data during a short outage of their main beacon node, and together form a quorum for it.
+    /// A node may accept wrong data while its main beacon node is briefly down. If nodes never took that back, several could be misled one
+    /// after another, until a quorum voted for the wrong data.
     fn withdraw_unconfirmed_values(
         &mut self,
         duty: Duty,
@@ -236,7 +237,8 @@ impl Engine {
         self.beacon.local.are_behind(of_peers, self.now)
     }
 
-    /// Whether this node has no usable value to propose, and so wants the rounds that it leads to be skipped.
+    /// Whether this node has no block or other duty data fit to propose, for example because its beacon node failed or is behind. It then
+    /// wants the consensus rounds that it leads to be skipped.
     pub(super) fn cannot_lead(&self, agreement: &Agreement) -> bool {
         agreement.own.has_failed()
             || agreement.own.awaits_postponed_block()
@@ -246,8 +248,8 @@ impl Engine {
 
     /// Whether this node's attestation data has the wrong target, because the epoch's first block arrived after the data was fetched.
     ///
-    /// Proposing such data in consensus wastes time. Peers with that block reject it, and the round fails slowly, because QBFT doubles a
-    /// round's timeout once its leader has proposed.
+    /// Proposing such data in consensus wastes time. Peers with that block reject it, so the round runs until it times out. That takes
+    /// longer than if nothing were proposed, because QBFT doubles a round's timeout once its leader has proposed.
     ///
     /// From half a slot after the attestation is due, this returns false, because a wrong target is then better than no attestation.
     pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
@@ -259,12 +261,11 @@ impl Engine {
         })
     }
 
-    /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch. Each of this node's beacon
-    /// nodes reports its checkpoints, and the majority wins. Returns `None` while there is no winner, or if fewer beacon nodes agree than
-    /// the configured quorum.
+    /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch: those that most of its beacon
+    /// nodes report. Returns `None` while there is no majority, or if fewer beacon nodes agree than the configured quorum.
     ///
-    /// With the setting `beacon_nodes.two_clients`, two different consensus clients and two different execution clients in the cluster must
-    /// also have reported the checkpoints.
+    /// The setting `beacon_nodes.two_clients` guards against a bug in a single client. With it, two different consensus clients and two
+    /// different execution clients in the cluster must also have reported the checkpoints.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
         if self.config.beacon_nodes.two_clients {

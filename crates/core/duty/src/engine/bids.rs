@@ -1,5 +1,5 @@
-//! Collects what is needed to validate the builder bid in a proposed block: the bid's value, and the payload that it should build on
-//! (Gloas).
+//! Collects what is needed to validate the builder bid in a proposed block (Gloas): what the bid is worth, and the parent block's execution
+//! payload, which the bid should build on.
 
 use super::Engine;
 use crate::{Content, Duty, HeadPayload, Output};

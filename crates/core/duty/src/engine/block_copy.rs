@@ -18,11 +18,11 @@ use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 /// not, it requests the full block from its peers in order to publish it.
 const SPREADING_PART: i64 = 12;
 
-/// If a signed blinded block does not appear on chain, this node requests the full block from its peers in order to publish it. This is the
-/// earliest point in the slot for that request, as a fraction of the slot (1/n).
+/// The earliest point in the slot at which a node asks its peers for a full block, as a divisor of the slot duration: 6 means a sixth of
+/// the way in.
 ///
-/// There is still time to publish the block then. An earlier request would more often race with the node that built the block and is still
-/// publishing it.
+/// Only the node that built a block has its payload, and normally publishes it. If the block does not appear on chain, the other nodes
+/// request a copy and publish that. This delay gives the first node time to finish, while leaving time to publish the copy.
 const EARLIEST_PART: i64 = 6;
 
 impl Engine {
@@ -55,8 +55,8 @@ impl Engine {
     /// Handles a peer's request for the full block that this node built. Peers request it when they do not see it on chain.
     ///
     /// Up to f peers, the number of faulty nodes tolerated, may be Byzantine or have faulty beacon nodes. So it takes f + 1 requests to
-    /// show that publication failed. The block is then sent only once, to the (f + 1)-th requester, which publishes it. The other
-    /// requesters get no response.
+    /// show that publication failed. The peer whose request reaches that count gets the only copy, and publishes it. The other requesters
+    /// get no response.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,
@@ -78,8 +78,9 @@ impl Engine {
         }
     }
 
-    /// Publishes a full block received from a peer, unless it has appeared on chain in the meantime. This node requested it because the
-    /// cluster signed only the blinded block, and the node with the payload seemed to have failed to publish it.
+    /// Publishes a full block received from a peer, unless it has appeared on chain in the meantime. The cluster signed only the blinded
+    /// block, so only the node that built it had the payload. This node requested the full block because that node seemed to have failed to
+    /// publish it.
     pub(super) fn handle_whole_block(
         &mut self,
         from: PeerIndex,

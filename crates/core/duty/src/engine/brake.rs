@@ -1,5 +1,5 @@
-//! Collects evidence of slashed validators and shares it with the peers. The evidence engages the [brake](crate::brake), which stops
-//! signing after a slashing. The `gate` module enforces the brake.
+//! Collects evidence of slashed validators and shares it with the peers. With enough evidence, this node stops the duties of all
+//! validators, a safeguard called the [brake](crate::brake). The checks that then block signing are in the `gate` module.
 
 use std::collections::BTreeSet;
 

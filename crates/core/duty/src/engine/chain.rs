@@ -116,8 +116,8 @@ impl Engine {
         Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
 
-    /// If `slot` is the last of its epoch, starts the priority exchange, in which nodes send each other their preferences, such as accepted
-    /// block types.
+    /// If `slot` is the last of its epoch, has the nodes send each other ranked lists (priorities) of the versions, protocols and block
+    /// types that they support. They then agree on those that they have in common.
     pub(super) fn exchange_priorities_if_due(&self, slot: Slot, out: &mut Vec<Output>) {
         let spec = self.window.spec();
         if spec.epoch_of(Slot(slot.0.saturating_add(1))) != spec.epoch_of(slot) {
@@ -126,10 +126,10 @@ impl Engine {
         }
     }
 
-    /// Starts consensus on the versions, protocols and block types that the nodes have in common. The nodes have just exchanged their
-    /// lists, and `value` is the common list as this node computed it.
+    /// Starts consensus on the software versions, protocols and block types that the nodes have in common. The nodes have just exchanged
+    /// their lists, and `value` is the common list as this node computed it.
     ///
-    /// This consensus runs as the `InfoSync` duty, which is started here instead of by the duty schedule.
+    /// This consensus runs as `InfoSync`, an internal duty with no validator signature. It is started here instead of by the duty schedule.
     pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
@@ -157,7 +157,8 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Start, out);
     }
 
-    /// Returns the signatures that this node would produce for the duty, each identified by validator and sync subcommittee.
+    /// Returns one `Assignment` for each signature that this node would produce for the duty. It names the validator, and also the
+    /// subcommittee for sync contributions.
     pub(super) fn assignments(&self, duty: Duty) -> Vec<Assignment> {
         steps(duty.kind).assignments(self.view(), duty.slot)
     }
@@ -374,7 +375,8 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Drops a value from the local beacon node that this node would reject from a peer, and schedules another request.
+    /// Drops the duty data (such as a block) that the local beacon node returned, and schedules another request. Called when that data
+    /// fails the checks that this node applies to peers' proposals.
     fn refuse_own_value(&mut self, duty: Duty, reason: Reason, out: &mut Vec<Output>) {
         let now = self.now;
         let leader = self.config.me;

@@ -8,8 +8,8 @@ use crate::missed::{Delays, MissCause};
 use crate::state::Times;
 use crate::{Assignment, Duty, DutyKind, PartialSet};
 
-/// Signing and exchanging partial signatures take about 1/`SIGNING_PART` of a slot. If an earlier step left less time than that, it is
-/// blamed for the missed duty.
+/// Signing and exchanging partial signatures take about 1/`SIGNING_PART` of a slot. If an earlier step, such as consensus, left less time
+/// than that before the duty's deadline, that step is blamed for the missed duty.
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
@@ -25,8 +25,8 @@ impl Engine {
         self.note_time(duty, |times| &mut times.permit_requested);
     }
 
-    /// Whether this node rejected the validator client's request for the data to sign, because slashing protection had not allowed signing
-    /// at the time. Few clients retry, so a missing signature is then not the client's fault.
+    /// Whether this node rejected the validator client's request for the data to sign, because the data was invalid for the duty or signing
+    /// was paused, as after a slashing. Few clients retry, so a missing signature is then not the client's fault.
     pub fn has_turned_away(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }

@@ -1,4 +1,5 @@
-//! Runs the doppelganger check: requests the validators' liveness, and ends the check.
+//! Runs the doppelganger check: requests the validators' liveness from the beacon node. The check ends, and signing starts, once the
+//! validators have been inactive for enough epochs, or once enough peers are seen signing for them.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,9 @@ use crate::{DoppelgangerEnd, Duty, DutyKind, EngineEvent, Marker, Output, Partia
 
 impl Engine {
     /// Sets whether the node was restored from a backup. This affects only the doppelganger check, if one is running.
+    ///
+    /// After a restore, the check can end early once enough peers sign with shares from this node's cluster lock. That shows that the
+    /// cluster has not replaced the restored shares.
     pub fn restored(mut self, is_restored: bool) -> Engine {
         if let Some(check) = &mut self.doppelganger {
             check.is_restored = is_restored;
@@ -85,11 +89,12 @@ impl Engine {
         }
     }
 
-    /// Starts a background job that verifies a peer's partial signature against that peer's public key share in this node's cluster lock.
+    /// Starts a background job that verifies a peer's partial attestation signature against that peer's public key share in this node's
+    /// cluster lock. To limit the work, only one signature per peer and slot is verified.
     ///
-    /// Used only after a restore from backup, when the cluster may have replaced its key shares since the backup. A valid signature shows
-    /// that the peer still uses the restored set. The combined signature would not show that, because old and new shares combine to the
-    /// same signature.
+    /// Used only after a restore from backup, because the cluster may have replaced its key shares since then. A valid signature shows that
+    /// the peer's share and this node's restored share still belong to the same set. The combined signature would not show that, because
+    /// old and new shares combine to the same signature.
     pub(super) fn sample_share(
         &mut self,
         peer: PeerIndex,

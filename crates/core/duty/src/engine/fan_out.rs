@@ -1,4 +1,5 @@
-//! Fan-out: requests a duty's attestation data or block from several beacon nodes, and chooses one response as this node's value.
+//! Fan-out: requests a duty's attestation data or block from several beacon nodes, and chooses one response for this node to propose in
+//! consensus.
 
 use std::cmp::Reverse;
 
@@ -13,36 +14,39 @@ use crate::kinds::steps;
 use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
-/// The delay before querying a beacon node again if its attestation data is not for the head that it announced. Also the interval for
-/// rechecking an unfinished fan-out (one request sent to several beacon nodes).
+/// A delay with two uses when several beacon nodes are queried for a duty:
+///
+/// - The wait before querying a beacon node again, if its attestation data does not vote for the block in its own latest head event.
+/// - The interval for rechecking whether one of the responses can be chosen yet.
 const RETRY_DELAY_MS: i64 = 250;
 
-/// How many times attestation data is requested in quick succession from a beacon node whose response is not for the head that it
-/// announced.
+/// How many times a beacon node is asked for attestation data in quick succession, if the data does not vote for the block in that beacon
+/// node's latest head event. After that, requests are `LONG_RETRY_DELAY_MS` apart.
 const QUICK_TRIES: u8 = 3;
 
-/// The interval between further requests to a beacon node whose attestation data is not for the head that it announced. Applies after the
-/// first `QUICK_TRIES` requests. Retries stop when the attestation is due.
+/// The interval between requests for attestation data after the first few quick attempts (`QUICK_TRIES`). A beacon node is asked again
+/// while its data does not vote for the block in its own latest head event. Retries stop when the attestation is due.
 const LONG_RETRY_DELAY_MS: i64 = 1_000;
 
-/// How long to wait for a beacon node that has a newer head than the best response so far.
+/// How long to wait for attestation data from a beacon node whose head is newer than the head in the best attestation data received so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// How long to wait for a good response from the beacon nodes before falling back to a last resort. The last resort is one of these:
+/// How long to wait for a good response from a beacon node before giving up on it. What happens then depends on the situation:
 ///
-/// - Use the response of a beacon node that is behind.
-/// - If there is no block yet, query the lower-ranked beacon nodes too.
-/// - If there is no attestation data yet, tell the peers to run consensus without waiting for this node.
-///
-/// The wait starts with the request. For the last case, it starts when the attestation is due.
+/// - If only a lagging beacon node has responded, its response is used.
+/// - If no block has arrived, a reserve beacon node is asked for one too.
+/// - If no attestation data has arrived, the peers are told to run consensus without waiting for this node. This wait counts from when the
+///   attestation is due, and the other two from the request.
 const LAST_RESORT_MS: i64 = 2_000;
 
 /// How many milliseconds into the slot to keep waiting for a better block, when several beacon nodes were asked to build one and at least
 /// one has delivered. Stopping then leaves the consensus leader time to send the chosen block to its peers before its round ends.
 const BUILDING_MS: i64 = 400;
 
-/// Once one beacon node has returned a block, how long into the slot to wait for the other beacon nodes' blocks. Replaces `BUILDING_MS` in
-/// slots before the Gloas fork, if the cluster accepts builder blocks. It is longer because MEV-boost waits nearly a second for bids.
+/// Until how many milliseconds after the start of the slot to wait for a better block, once one of several beacon nodes has returned one.
+///
+/// Applies before Gloas, if the cluster accepts builder blocks. It is longer than the wait without builders (`BUILDING_MS`), because
+/// MEV-boost waits nearly a second for bids.
 const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
 /// What to do next while requesting a duty's attestation data or block from several beacon nodes and choosing one response.
@@ -76,7 +80,7 @@ impl Engine {
     }
 
     /// Advances the duty's fan-out, which queries several beacon nodes and chooses one response, as far as currently possible. A failed
-    /// fan-out can still recover if one of its responses becomes usable later.
+    /// fan-out can still choose an earlier response, for example once enough beacon nodes confirm that response's checkpoints.
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
@@ -179,9 +183,9 @@ impl Engine {
 
     /// Returns the next step in fetching attestation data from several beacon nodes.
     ///
-    /// Until the attestation is due, only beacon nodes that have announced the slot's block are queried. Any other beacon node would vote
-    /// for the previous block. In an epoch's first slot, it would also have a different target. Once the attestation is due, all are
-    /// queried and the newest head wins.
+    /// Until the attestation is due, only beacon nodes that have announced the slot's block are queried. Data from the others would have
+    /// the previous block as its head, and in an epoch's first slot also as its target. Once the attestation is due, all are queried, and
+    /// the data with the newest head is chosen.
     fn next_for_attestation(&self, duty: Duty, fan_out: &FanOut, confirmed: Option<Checkpoints>) -> Next {
         let now = self.now;
         let due = self.window.due(duty);
@@ -320,8 +324,8 @@ impl Engine {
         }
     }
 
-    /// Returns the deadline for the other beacon nodes' blocks once one has returned a block, in milliseconds from the start of the slot.
-    /// It is later if the cluster accepts builder blocks, because collecting bids takes time.
+    /// Returns how many milliseconds into the slot to wait for the remaining beacon nodes, when several were asked to build a block and one
+    /// has delivered. The wait is longer if the cluster accepts builder blocks, because collecting bids takes time.
     fn building_ms(&self, slot: Slot) -> i64 {
         let fork = self.config.spec.fork_at(self.config.spec.epoch_of(slot));
         if !self.config.takes_builders_in(fork) {
@@ -330,7 +334,8 @@ impl Engine {
         if fork < Fork::Gloas { BUILDING_WITH_BUILDERS_MS } else { BIDS_TIMEOUT_MS }
     }
 
-    /// Converts a beacon node's block into a candidate for proposal, unless this node would reject it from a peer.
+    /// Summarises a beacon node's block as a `Candidate`, to compare it with the other beacon nodes' blocks. Returns `None` if the block
+    /// fails the validation that a peer's proposal would get. An unknown parent does not count as a failure.
     fn block_candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
         let Content::Proposer { proposal, .. } = &value.content else { return None };
         let bid_gwei = self.duties.agreement(&duty)?.bid_gwei(proposal);

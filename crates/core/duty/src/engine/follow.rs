@@ -12,8 +12,9 @@ use crate::agreement::ValueStatus;
 use crate::timers::take_if_due;
 use crate::{Duty, Output, Value};
 
-/// How long to wait for a quorum of COMMITs after a peer's partial signatures have arrived. After that, this node tries to infer the
-/// decided value from the partial signatures. Deciding by COMMITs is better, because they can be passed on to other peers as a proof.
+/// How long to wait for a quorum of QBFT COMMIT votes after a peer's partial signatures have arrived. After that, this node tries to infer
+/// the consensus decision from what its peers have signed. Deciding by COMMITs is better, because they can be passed on to other peers as
+/// proof of the decision.
 const GRACE_MS: i64 = 250;
 
 impl Engine {

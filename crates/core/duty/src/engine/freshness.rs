@@ -11,15 +11,15 @@ use super::Engine;
 use crate::chain;
 use crate::{BeaconNodeId, Duty};
 
-/// Until this long into the slot, a block with a stale parent is discarded and requested again. After that the block is accepted, since a
-/// beacon node that insists on that parent may be right.
+/// Until this long into the slot, a newly built block is discarded and requested again if its parent is older than the beacon node's own
+/// announced head. After that the block is accepted, since a beacon node that insists on that parent may be right.
 const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
-    /// Whether beacon node `source` built its block on an outdated `parent`, one that is older than the head that `source` itself
-    /// announced.
+    /// Whether beacon node `source` built its block on a `parent` that is older than the head in its own latest head event. The chain would
+    /// keep that head, and orphan the new block.
     ///
-    /// This counts only if that head arrived in time to be attested to. The chain would keep such a head, and orphan the new block.
+    /// False if the head arrived too late to be attested to, or once `OLD_PARENT_TIMEOUT_MS` of the slot have passed.
     pub(super) fn is_parent_stale(&self, duty: Duty, source: BeaconNodeId, parent: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         let has_announced_it = self.beacon.local.head(source).is_some_and(|own| own.root == head.root);
@@ -30,16 +30,16 @@ impl Engine {
             && self.is_before_head(parent)
     }
 
-    /// Whether `data` refers to a block from before `slot`, although this node's head is already the block of `slot`. Always false once the
-    /// payload attestation is due.
+    /// Whether `data` refers to a block from before `slot`, although this node's head is already the block of `slot`. Stale data is
+    /// requested again. Always false once the payload attestation is due, so that the data is then used as a last resort.
     pub(super) fn is_payload_vote_stale(&self, slot: Slot, data: &PayloadAttestationData) -> bool {
         self.now < chain::payload_attestation_due(slot, &self.window)
             && self.schedule.head().is_some_and(|head| head.slot == slot)
             && self.is_before_head(data.beacon_block_root)
     }
 
-    /// Returns the head for the slot's sync committee messages, given that a beacon node returned `reported`. A newer verified head from a
-    /// recent event takes precedence, which saves a second request.
+    /// Returns the head for the slot's sync committee messages. That is `reported`, the head that a beacon node returned, unless a recent
+    /// head event has a newer block that is not optimistic. Using the event's block saves asking the beacon node again.
     pub(super) fn freshest_head(&self, slot: Slot, reported: Root) -> Root {
         let Some(head) = self.schedule.head() else { return reported };
         let is_recent = head.slot <= slot && slot.0 <= head.slot.0.saturating_add(1);

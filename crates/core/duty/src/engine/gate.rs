@@ -22,18 +22,19 @@ use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 
 /// Whether this node may ask the slashing DB for permission to sign an attestation or block that consensus has decided.
 enum RequestVerdict {
-    /// Nothing blocks signing so far, so the engine asks slashing protection (the ledger) for permission to sign.
+    /// None of this module's rules blocks signing, so the slashing DB is asked for permission now. It may still refuse.
     Open,
-    /// Signing is paused for the given `Reason`, so slashing protection is not asked yet. The engine tries again whenever that reason may
-    /// no longer apply.
+    /// Signing is paused for the given `Reason`, so the request to the slashing DB is postponed. The duty engine checks again whenever that
+    /// reason may no longer apply.
     Wait(Reason),
     /// These validators may not sign for this duty, so the slashing DB is not asked, now or later. Holds the reason for each validator.
     Closed(Vec<(GroupKey, Rejection)>),
 }
 
 impl Engine {
-    /// Asks slashing protection (the ledger) for a permit to sign the decided value, unless one of this module's safety rules blocks
-    /// signing. No signature of the value leaves the node before the permit is on disk.
+    /// Asks the slashing DB for permission (a permit) to sign the block or attestation data that the cluster agreed on. Does not ask while
+    /// signing is blocked, for example by a doppelganger check or after a slashing. No signature leaves the node before the slashing DB has
+    /// recorded the message on disk.
     pub(super) fn request_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
@@ -57,10 +58,11 @@ impl Engine {
         }
     }
 
-    /// Decides whether to ask the slashing DB now for permission to sign `items`, to wait, or to refuse them.
+    /// Decides whether to ask the slashing DB now for permission to sign `items` (the duty's attestations or block), to wait, or to refuse
+    /// them.
     ///
-    /// If the wait is because signing is suspended, for example during the rollback check, sets `has_withheld`. That flag makes the duty
-    /// engine retry when signing resumes.
+    /// Signing may be suspended, for example while peers have yet to confirm that the DB is up to date. This then also sets
+    /// `self.has_withheld`, so that the request is retried when signing resumes.
     fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
@@ -99,11 +101,11 @@ impl Engine {
         None
     }
 
-    /// Halts or resumes the signing of attestations and blocks.
+    /// Halts (`true`) or resumes (`false`) the signing of attestations and blocks. Requests that arrive during the halt are retried when it
+    /// ends.
     ///
-    /// Pass `true` while more peers than the cluster tolerates as faulty report using key shares from a cluster lock that this node does
-    /// not know. A resharing may then have replaced this node's shares. Signing requests are withheld during the halt, and are retried when
-    /// `false` is passed.
+    /// Pass `true` while more peers report an unknown cluster lock than the cluster tolerates as faulty. This node may then have missed a
+    /// resharing, and be holding obsolete key shares.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_shares_contradicted;
         if self.has_withheld && !are_shares_contradicted {
@@ -204,8 +206,9 @@ impl Engine {
 
     /// Returns why this node must not sign this kind of non-slashable duty right now, or `None` if it may.
     ///
-    /// Beacon nodes may count aggregates, sync committee duties and payload attestations as validator activity, which would keep a
-    /// doppelganger check from ending. So these are held back during such a check, and while signing is halted after a slashing.
+    /// Aggregates, sync committee duties and payload attestations are held back during a doppelganger check. Beacon nodes may count them as
+    /// validator activity, so the check would mistake this node for a doppelganger and not end. They are also held back while signing is
+    /// halted after a slashing.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }

@@ -80,8 +80,8 @@ impl Engine {
         }
     }
 
-    /// Runs the non-cryptographic checks on a peer's partial signature. The share index must match the connection, so that no peer can
-    /// displace another's partial signature.
+    /// Runs the non-cryptographic checks on a peer's partial signature. Its share index must be that of the sender, `from`, so that no peer
+    /// can displace another's partial signature.
     fn check_partial(
         &self,
         from: PeerIndex,
@@ -181,7 +181,7 @@ impl Engine {
     }
 
     /// Resends this node's partial signatures to a peer that has just connected and may have missed the broadcasts. Covers the duties from
-    /// slot number `since` onwards, and all exits.
+    /// slot number `since` onwards, and voluntary exits of any age, since those never expire.
     pub(super) fn send_own_partials_again(&mut self, since: u64, peer: PeerIndex, out: &mut Vec<Output>) {
         let share = self.my_share();
         let is_of_use = |duty: &Duty| duty.slot.0 >= since || duty.kind == DutyKind::Exit;

@@ -15,22 +15,23 @@ use crate::agreement::{Agreement, ValueStatus};
 use crate::presence::SLOW_ROUND_NS;
 use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 
-/// How long after the start of the slot a consensus leader is given to propose its block. Until then, this node does not ask to skip the
-/// round because of a timeout, even if its own beacon node has built a block sooner.
+/// How long after the start of the slot a consensus leader is given to propose its block. Until then, this node does not time out and ask
+/// its peers to move on to the next leader. That holds even if this node's own beacon node has already built a block.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// Replaces `BUILD_BUDGET_MS`, the time that a leader is given to propose its block, if the cluster accepts builder blocks. It is longer
-/// because beacon nodes wait up to a second for bids.
+/// How long after the start of the slot a consensus leader is given to propose its block, if the cluster accepts builder blocks. It is
+/// longer than `BUILD_BUDGET_MS`, because beacon nodes wait up to a second for bids. It equals the length of a block's first QBFT round.
 ///
-/// It equals the full length of a block's first QBFT round. With less time, an honest leader that is waiting for bids could be skipped. A
-/// dishonest next leader could then divert the block's fees through its own builder.
+/// With less time, an honest leader that is waiting for bids could be skipped. A dishonest next leader could then steal the fees, by
+/// choosing a low bid from its own builder.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
 /// the vote of the slowest honest peer. A timeout based only on round-trip times would not leave that peer time to validate the block.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
-/// The time to send one byte over a 25 Mbit/s home uplink.
+/// The time to send one byte over a 25 Mbit/s home uplink, in nanoseconds. Used to add the upload time of a duty's data to the round
+/// timeout.
 const BYTE_NS: i64 = 320;
 
 impl Engine {
@@ -52,10 +53,10 @@ impl Engine {
         self.skip_round_if_due(duty, out);
     }
 
-    /// Returns the duty's consensus state if this node is voting in it.
+    /// Returns the duty's consensus state, or `None` if this node is not voting in it.
     ///
-    /// Also returns `None` while `Agreement::round` is out of date, so that the caller does not vote in or skip an old round. That happens
-    /// when the QBFT state machine has advanced or decided, and its outputs are still being processed.
+    /// Also returns `None` if the QBFT state machine has just advanced or decided, and its outputs are still being processed.
+    /// `Agreement::round` still holds the previous round then, and the caller must not vote in or skip that round.
     fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
@@ -157,7 +158,8 @@ impl Engine {
         Some(since.max(self.window.due(duty)).max(agreement.own.responded_at?))
     }
 
-    /// Returns the base timeout for skipping a round, before it is increased for repeated timeouts.
+    /// Returns how long this node waits for a consensus round before it asks its peers to move on to the next. The caller lengthens this
+    /// timeout if rounds keep timing out.
     ///
     /// It is an estimate from round-trip times, plus the time to upload this node's data for the duty to every peer. Without the upload
     /// time, every round with a full block would time out while the block was still in transit.
@@ -210,7 +212,8 @@ impl Engine {
         }
     }
 
-    /// Returns why the current round is not expected to reach a decision, if that is already known.
+    /// Returns why the duty's current QBFT round is expected to fail, for example because its leader is offline. `None` if no such reason
+    /// is known.
     fn reason_to_skip_round(&self, duty: Duty, agreement: &Agreement) -> Option<SkipCause> {
         if duty.kind.is_leaderless_at_first() && agreement.round == Round::FIRST {
             return if self.are_prepares_split(duty, agreement) {
@@ -229,7 +232,8 @@ impl Engine {
         }
     }
 
-    /// Whether the PREPAREs differ so much that no value can reach a quorum, even with all present nodes that have not voted yet.
+    /// Whether this round's PREPARE votes are so split between values that none can reach a quorum. Assumes the best case: every node that
+    /// is online and ready, but has not voted yet, votes for the leading value.
     fn are_prepares_split(&self, duty: Duty, agreement: &Agreement) -> bool {
         let votes: BTreeMap<PeerIndex, Hash> = agreement.instance.prepares().collect();
         let support = |hash: &Hash| votes.values().filter(|vote| *vote == hash).count();

@@ -12,7 +12,8 @@ const SHORTEST_STAY_MS: i64 = 100;
 const LONGEST_STAY_MS: i64 = 4_000;
 
 impl Engine {
-    /// Starts a graceful shutdown. The node keeps voting and signing; its status only signals peers not to wait for rounds that it leads.
+    /// Starts a graceful shutdown. The node keeps voting and signing, but its heartbeat (`PeerStatus`) now tells peers not to wait for the
+    /// consensus rounds that it leads.
     pub(super) fn begin_leaving(&mut self, out: &mut Vec<Output>) {
         self.leaves_since.get_or_insert(self.now);
         if self.speaks_fast() {
@@ -20,8 +21,9 @@ impl Engine {
         }
     }
 
-    /// Whether the graceful shutdown started by [`Input::Leave`](crate::Input::Leave) may finish. True after a short delay that lets the
-    /// last messages go out, or after up to `LONGEST_STAY_MS` while a block proposal is in progress.
+    /// Whether the graceful shutdown started by [`Input::Leave`](crate::Input::Leave) may finish. Normally true after a short delay that
+    /// lets the last messages go out. A block proposal in progress extends the delay until the proposal is done, to at most
+    /// `LONGEST_STAY_MS` in total.
     ///
     /// Reads no clock: it uses the time passed to the latest call to `step`.
     pub fn may_stop(&self) -> bool {

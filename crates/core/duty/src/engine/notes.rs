@@ -1,4 +1,5 @@
-//! Checks the engine's caches and derived flags by recomputing them. Tests and the simulator do this after every step.
+//! Checks the duty engine's cached values, such as the time of its next timer, by recomputing them. Tests and the simulator do this after
+//! every input.
 
 use super::Engine;
 use crate::Reason;

@@ -14,10 +14,10 @@ use crate::{
     Reason, RequestId, To,
 };
 
-/// How long after consensus on a block this node may delay sending the payload envelope to its peers. It sends its partial signature of the
-/// block first, because the envelope would delay that on the uplink.
+/// How long after consensus on a block this node may delay sending the payload envelope to its peers. The delay lets its partial signature
+/// of the block go out first, instead of queueing behind the envelope's upload.
 ///
-/// The wait is limited because peers' validator clients may want the envelope before they sign, even if this node's client never signs.
+/// The delay is limited because this node's validator client may never sign, and the peers' clients may need the envelope before they do.
 const ENVELOPE_DELAY_MS: i64 = 250;
 
 impl Engine {
@@ -33,8 +33,8 @@ impl Engine {
         }
     }
 
-    /// Sends the payload envelope to all peers, once, if this node built the decided block. The caller first sends this node's block
-    /// signature, because the envelope would delay it on the uplink.
+    /// Sends the payload envelope to all peers, once, if this node built the block that the cluster agreed on. Callers send this node's
+    /// partial signature of the block first, if there is one, so that the signature does not queue behind the envelope's upload.
     pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(message) = self.own_payload(duty) else { return };
         let blocks = &mut self.duties.state(duty).whole_blocks;

@@ -20,7 +20,8 @@ pub(super) struct ShownProof {
 }
 
 impl Engine {
-    /// Returns the selection proofs in a peer's signed messages that this node does not have yet.
+    /// Extracts the selection proofs from the aggregates or sync contributions that a peer has signed. Leaves out proofs that this node
+    /// already has.
     pub(super) fn shown_proofs(&self, set: &PartialSet) -> Vec<ShownProof> {
         if !matches!(set.duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             return Vec::new();

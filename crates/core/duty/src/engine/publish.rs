@@ -130,8 +130,8 @@ impl Engine {
         }
     }
 
-    /// Marks the duty as done for one validator (and subcommittee, if any). Emits a duty report unless `assignment` was already marked as
-    /// done.
+    /// Marks the duty as done for the validator (and sync subcommittee, if any) in `assignment`. Emits an event that reports this outcome,
+    /// unless it was already marked as done.
     pub(super) fn mark_done(&mut self, duty: Duty, assignment: Assignment, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let is_newly_done = state.mark_done(&assignment);

@@ -35,11 +35,11 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
 /// Returns the time until which a newly started node only observes consensus. It does not vote on duties whose consensus starts before
 /// then.
 ///
-/// The wait guards against a node that is started twice by mistake. Its two copies could vote for different values, like a Byzantine node.
-/// A cluster of two or three cannot tolerate that, so the node waits until its peers would have reported another copy: two slots after it
-/// first connects to a peer.
+/// The wait guards against a node that is started twice by mistake. Its two copies could vote for different values, like a Byzantine node,
+/// and QBFT needs at least four nodes to tolerate one of those. So in a cluster of two or three, the node waits until its peers would have
+/// reported another copy: two slots after it first connects to a peer.
 ///
-/// Larger clusters tolerate a Byzantine node. For them, and for a single node, there is no wait and the result is `began`.
+/// In a larger cluster, or for a single node, there is no wait. The result is then `began`, the node's start time.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -245,8 +245,11 @@ impl Engine {
         }
     }
 
-    /// Periodic upkeep of what this node records about its peers. Updates which peers are running two processes at once, and forgets the
-    /// processes that have gone silent. Also persists the highest epochs and slots that each peer has signed.
+    /// Periodic upkeep of what this node tracks about its peers:
+    ///
+    /// - Reports the peers that are running two copies of their node at once.
+    /// - Forgets copies that are no longer in contact.
+    /// - Saves the highest epochs and slots that each peer has signed. The peers use these to detect that their slashing DB is outdated.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
@@ -254,7 +257,8 @@ impl Engine {
         out.push(Output::StoreWatermarks(self.memory()));
     }
 
-    /// The peers that have reported what they saw of this node's signatures.
+    /// The peers that have reported the highest epochs and slot that they have seen this node sign. Their reports show whether this node's
+    /// slashing DB is outdated.
     pub fn peers_that_responded(&self) -> Vec<PeerIndex> {
         self.rollback.trust.responded().collect()
     }
@@ -272,7 +276,7 @@ pub(super) fn watermark_of(signed: &Signed) -> Option<Watermark> {
     slashable(signed).map(Watermark::of)
 }
 
-/// Converts the message to the ledger's representation, or returns `None` if it is not slashable.
+/// Converts the message to the form that the slashing DB checks, or returns `None` if it is not slashable.
 pub(super) fn slashable(signed: &Signed) -> Option<Signable> {
     match signed {
         Signed::Attestation { data, .. } => {

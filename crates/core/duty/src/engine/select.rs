@@ -101,10 +101,11 @@ impl Engine {
         self.hold_selections(request, selection_request, out);
     }
 
-    /// Defers the response to the validator client until the requested selection proofs have been combined, or the request times out.
+    /// Holds a validator client's request for aggregator selection proofs until they have been combined from the nodes' partial signatures,
+    /// or the request times out. The response leaves out any proof that is still missing.
     ///
     /// Does not wait for a proof that has no stored partial signature. That happens if the client's own partial signature was rejected and
-    /// no peer has sent one. The response leaves out any proof that is still missing.
+    /// no peer has sent one.
     fn hold_selections(
         &mut self,
         request: RequestId,
@@ -134,7 +135,8 @@ impl Engine {
         self.selections.hold(request, selection_request, missing, respond_by);
     }
 
-    /// Responds to the selection requests for which these were the last missing proofs.
+    /// Responds to the validator client's pending requests for selection proofs, if the newly completed `proofs` were the last ones that
+    /// they needed.
     pub(super) fn respond_to_completed_selections(
         &mut self,
         proofs: &[(Duty, Assignment)],

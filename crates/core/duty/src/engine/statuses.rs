@@ -1,5 +1,5 @@
-//! Exchanges heartbeats (`PeerStatus`) with the peers. Also routes the other messages of the fast protocol, Phalanx's extension of Charon's
-//! consensus protocol.
+//! Exchanges heartbeats (`PeerStatus`) with the peers. Also routes every other `PeerMessage`, such as a request for a block, to its
+//! handler. These messages belong to the fast protocol, Phalanx's extension of Charon's consensus protocol.
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
@@ -10,7 +10,11 @@ use crate::state::DutyState;
 use crate::timers::take_if_due;
 use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, PeerStatus, Protocol, To};
 
-/// What this node last reported to its peers and its operator, kept to detect changes.
+/// The state for this node's periodic status messages: when the next heartbeat to the peers is due, and what was last reported, to detect
+/// changes.
+///
+/// Two reports are kept. One told the peers for which duties this node cannot act as consensus leader. The other told the operator which
+/// protocol the cluster's nodes support.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
     /// When to send the peers the next heartbeat (`PeerStatus`). `None` while no peer is connected.
@@ -63,9 +67,12 @@ impl Engine {
         }
     }
 
-    /// Rechecks each running consensus instance after a change in peer availability. This node may now use one of Phalanx's extensions to
-    /// QBFT: vote for its own value in round 1 without waiting for a leader, switch between the normal and the high-latency round timer, or
-    /// ask to skip a round whose leader is unavailable.
+    /// Rechecks each running consensus instance after a change in peer availability. The change may trigger one of Phalanx's extensions to
+    /// QBFT, in which this node:
+    ///
+    /// - Votes for its own value in round 1, without waiting for a leader.
+    /// - Switches between the normal and the high-latency round timer.
+    /// - Asks to skip a round whose leader is unavailable.
     pub(super) fn handle_presence_change(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             self.apply_fast_rules(duty, out);
@@ -83,7 +90,8 @@ impl Engine {
         }
     }
 
-    /// Broadcasts this node's status once a second. Also emits `EngineEvent::Protocol` if either of these lists has changed:
+    /// Broadcasts this node's heartbeat (`PeerStatus`) once a second. Also emits `EngineEvent::Protocol`, which reports these two lists to
+    /// the operator, if either has changed:
     ///
     /// - The peers that support only Charon's consensus protocol.
     /// - The nodes that run with `--full-blocks`, because their validator clients do not sign blinded blocks.

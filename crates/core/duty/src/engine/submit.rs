@@ -215,10 +215,10 @@ pub(super) struct EmbeddedProof {
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
-    /// Whether this might be the validator's complete selection proof, and so must also be verified against the validator's public key.
+    /// Whether the submitted selection proof might be the validator's combined signature rather than a partial one. If so, it must also be
+    /// verified against the validator's public key.
     ///
-    /// False if this node already knows the complete proof. An `EmbeddedProof` is only created for a proof that does not match the known
-    /// one.
+    /// False if this node already has the combined signature, and has found that the submitted proof differs from it.
     may_be_complete: bool,
     /// The selection proof from the submitted aggregate or contribution, labelled as signed by this node's key share, but not yet verified.
     /// A validator client without distributed validator support submits such a partial proof instead of the combined one.
@@ -270,7 +270,8 @@ fn item_results(request: RequestId, items: &[SubmittedItem], unverified: Reason,
     out.push(Output::Respond { request, response: ClientResponse::Received(responses) });
 }
 
-/// Builds the item for an `Output::Verify` job that checks `partial` against its key share.
+/// Builds a request to verify `partial` against the public key of the key share that signed it. The caller passes it on in
+/// `Output::Verify`.
 pub(super) fn verification(key: GroupKey, signing_root: Root, partial: &Partial) -> Verify {
     Verify { key, share: Some(partial.share), signing_root, signature: partial.signature }
 }

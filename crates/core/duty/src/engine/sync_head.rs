@@ -11,11 +11,11 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// How early the nodes start to agree on the head block for their sync committee messages, as a fraction of a slot (1/n) before the
-/// messages are due. That is 0.5 s on mainnet.
+/// How long before sync committee messages are due the nodes start to agree on a head block for them, as a divisor of the slot duration. On
+/// mainnet, 1/24 of a slot is 0.5 s.
 ///
-/// A validator client asks for the head either when the slot's block arrives, or when the messages are due. A request within this margin is
-/// taken to be of the second kind.
+/// A validator client that asks for the head within this margin is assumed to do so because the messages are due, and not because the
+/// slot's block has arrived.
 const EARLY_PART: i64 = 24;
 
 /// Limits how long this node waits for its peers when choosing the head block for sync committee messages. The wait ends at most `slot
@@ -25,8 +25,9 @@ const EARLY_PART: i64 = 24;
 const WAITING_PART: i64 = 6;
 
 impl Engine {
-    /// Responds to the validator client's request for the head that its sync committee messages sign. `root` is the local beacon node's
-    /// head. It is returned unless this node must sign a different head to match its peers.
+    /// Responds to the validator client's request for the head to sign in its sync committee messages. That is normally `root`, the local
+    /// beacon node's head. Partial signatures combine only if they are for the same head, so a node with an older head may respond with its
+    /// peers' head instead.
     pub(super) fn serve_sync_head(
         &mut self,
         request: RequestId,
@@ -59,8 +60,8 @@ impl Engine {
         self.choose_sync_head(duty, out);
     }
 
-    /// Tells the peers that `root` is this node's choice of head for its sync committee messages, whether or not they are signed yet. Does
-    /// nothing if that root was already announced.
+    /// Tells the peers that `root` is the head that this node has signed, or intends to sign, in its sync committee messages. This lets the
+    /// nodes settle on the same head. Does nothing if that root was already announced.
     pub(super) fn claim_sync_head(&mut self, duty: Duty, root: Root, out: &mut Vec<Output>) {
         if !self.is_fast() {
             return;
@@ -132,8 +133,10 @@ impl Engine {
     }
 
     /// Sends the validator client a head event for the slot's block, if enough peers have the block but the local beacon node does not.
-    /// This happens shortly before sync committee messages are due. Some clients never request the head, and instead sign the block from
-    /// their latest head event.
+    /// This happens shortly before sync committee messages are due.
+    ///
+    /// Some clients never request the head, and instead sign the block from their latest head event. Without this event, their partial
+    /// signatures would not combine with the peers'.
     pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(head) = self.peers_head(duty) else { return };
         let now = self.now;
@@ -147,13 +150,14 @@ impl Engine {
         }
     }
 
-    /// Returns a head event for the slot's block, if peers have that block and the local beacon nodes do not. The event tells the validator
-    /// client about the block in time for its sync committee messages.
+    /// Builds a head event for the slot's block, if peers have that block and the local beacon nodes do not. The caller sends it to the
+    /// validator client, so that its sync committee messages match the peers'.
     ///
-    /// More peers must report the block than the cluster tolerates as faulty. They must also be so many that the rest of the cluster could
-    /// not reach the signing threshold on an older head.
+    /// Returns `None` unless all of these hold:
     ///
-    /// Returns `None` if the client has already requested or signed a head for this slot's sync committee messages.
+    /// - More peers report the block than the cluster tolerates as faulty.
+    /// - The remaining nodes are too few to reach the signing threshold on an older head.
+    /// - The client has not yet requested or signed a head for this slot's sync committee messages.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
         // With fewer peers than this, the older head can still reach the threshold.

@@ -109,7 +109,8 @@ impl Engine {
         }
     }
 
-    /// Runs whichever of the duty's consensus timers are due. Each step can move the other timers, so each rechecks its own deadline.
+    /// Runs whichever of the duty's consensus timers are due. Handling one timer can reschedule the others, so each deadline is checked
+    /// just before its handler runs.
     fn advance_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         // The tick fires both the QBFT timer and the timeout after which this node requests to skip the round.

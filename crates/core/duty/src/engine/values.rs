@@ -11,7 +11,8 @@ use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To, Val
 const HANDLING_MS: i64 = 30;
 
 impl Engine {
-    /// Sends a consensus message with the values that it refers to, and starts fetching those that this node is missing.
+    /// Sends the consensus message `draft`. It refers to values, such as blocks, by hash. The values that this node has are passed along
+    /// for attaching to the message, and the others are scheduled to be requested from peers.
     pub(super) fn send_vote(&mut self, duty: Duty, to: To, draft: Draft, out: &mut Vec<Output>) {
         // In a round without a leader each peer has its own value, which is mostly the same.
         let is_known = duty.kind.is_leaderless_at_first() && draft.round == Round::FIRST && self.is_fast();

@@ -1,4 +1,4 @@
-//! Attesting to the head of the chain.
+//! The attester duty: which attestation data to fetch, how to validate it in consensus, and how to build the attestations to publish.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Builder authorizations (Gloas), which prove to a builder that a payload request comes from the proposer. As with proposer preferences,
-//! no consensus is needed. A block can be proposed without builders, so this duty is never reported as missed.
+//! The duty of signing `BuilderRequestAuth` messages (Gloas), which prove to a builder that a payload request comes from the proposer. As
+//! with proposer preferences, the nodes sign them without running consensus first. A block can be proposed without builders, so this duty
+//! is never reported as missed.
 
 use cluster::GroupKey;
 use eth::{BuilderRequestAuth, Fork, SignedBuilderRequestAuth, Slot};

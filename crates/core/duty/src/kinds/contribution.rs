@@ -176,8 +176,8 @@ fn all_read_plurals(view: View<'_>) -> bool {
 
 /// Whether the validator is a member of the sync subcommittee. Returns true while the slot's duties are unknown.
 ///
-/// Selection proofs are kept for two epochs. Without this check, a peer could make this node store one for every validator and
-/// subcommittee.
+/// This check limits memory use. Without it, a peer could send a partial selection proof for every pair of validator and subcommittee, and
+/// this node would keep them all for two epochs.
 fn may_sit(view: View<'_>, key: &GroupKey, slot: Slot, subcommittee: SubcommitteeIndex) -> bool {
     let members = view.schedule.sync_committee(view.window, slot);
     !view.knows(slot, DutyKind::SyncMessage)

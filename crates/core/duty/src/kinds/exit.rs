@@ -1,4 +1,5 @@
-//! The voluntary exit duty. It belongs to the first slot of the exit's epoch, and never expires.
+//! The voluntary exit duty. Every duty is identified by a slot, and an exit uses the first slot of its epoch. The duty has no deadline, so
+//! operators can add their partial signatures at any later time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

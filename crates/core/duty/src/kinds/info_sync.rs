@@ -10,8 +10,9 @@ use crate::{Content, Duty, DutyKind, Reason};
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
-    /// Checks the leader's ranking of supported versions, protocols and block types, by recomputing it from the nodes' signed lists that
-    /// come with it. It need not match this node's own ranking, which may be based on lists from different peers.
+    /// Checks the consensus leader's proposal of which versions, protocols and block types the cluster can use. The proposal includes the
+    /// signed lists of supported options that the leader got from the nodes, and is recomputed from those. It need not match this node's
+    /// own result, which may be based on lists from different peers.
     fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {

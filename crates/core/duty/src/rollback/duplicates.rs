@@ -16,24 +16,25 @@ use super::{InstanceId, WatermarkQuery};
 /// mistake. Beyond this limit, the process that has been silent the longest is evicted.
 const MAX_PROCESSES: usize = 4;
 
-/// Tracks the running processes of each peer, to detect a peer that is running twice.
+/// Detects a peer that is running twice. Tracks each peer's processes by the process ID in their periodic queries (`WatermarkQuery`).
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
     processes_by_peer: BTreeMap<PeerIndex, Vec<Process>>,
-    /// A peer's process counts as stopped once no query has arrived from it for this many nanoseconds. A running process queries this node
-    /// twice a slot.
+    /// A peer's process counts as stopped once no `WatermarkQuery` has arrived from it for this many nanoseconds. That query serves as a
+    /// heartbeat: a running process sends one twice a slot.
     timeout_ns: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Process {
     id: InstanceId,
-    /// When the latest query from this peer process arrived.
+    /// When this running copy of the peer's node last sent a `WatermarkQuery`, which serves as its heartbeat. This is the time of arrival.
     last_query_at: Time,
-    /// The earliest and the latest time at which this process of a peer is proven to have been running.
+    /// The period in which this copy of the peer's node is proven to have been running, or `None` if there is no proof yet. Two copies
+    /// whose periods overlap ran at the same time.
     ///
-    /// Each of this node's replies carries a timestamp, which the process echoes in its next query. An echo proves that the process was
-    /// running at that time. This holds the lowest and the highest timestamp echoed, or `None` before the first echo.
+    /// This node puts a timestamp in each reply to the copy's heartbeats, and the copy sends it back in the next heartbeat. The period runs
+    /// from the lowest to the highest timestamp returned.
     running_span: Option<(Time, Time)>,
 }
 
@@ -121,8 +122,10 @@ fn is_recent(last: Time, now: Time, timeout_ns: i64) -> bool {
     now.0.saturating_sub(last.0) < timeout_ns
 }
 
-/// Extends `known`, the period in which a process is known to have run, to include `echo`. `echo` is a timestamp of ours that the process
-/// has sent back, which proves that it was running then.
+/// Extends `known`, the period in which a peer's process is proven to have run, to include the time `echo`. Overlapping periods reveal a
+/// peer that is running twice.
+///
+/// `echo` is a timestamp that this node sent to the process and got back from it, so the process was running then.
 fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
     known.map_or((echo, echo), |(first, last)| (first.min(echo), last.max(echo)))
 }

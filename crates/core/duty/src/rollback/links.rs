@@ -1,4 +1,5 @@
-//! A *link* is a period in which a peer's messages arrive without a gap. This module tracks when each peer's link began.
+//! A *link* is a period of uninterrupted contact with a peer: its periodic queries arrive at most 1.5 slots apart. This module tracks when
+//! each peer's link began.
 //!
 //! During a link, this node sees every signature that the peer sends. Outside a link, this node may have missed signatures.
 
@@ -25,24 +26,25 @@ struct Link {
 }
 
 impl Links {
-    /// Creates an empty table of peer links. `slot_ns` is the slot duration, which determines how long a peer may be silent before its link
-    /// counts as interrupted.
+    /// Creates an empty table of each peer's period of uninterrupted contact (its link). `slot_ns` is the slot duration. Contact counts as
+    /// interrupted once a peer has been silent for more than 1.5 slots.
     pub(crate) fn new(slot_ns: i64) -> Links {
         // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
         // to 1.5 slots without any signature being missed.
         Links { max_gap_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
-    /// Records that the peer's periodic rollback check query has arrived. This extends the current period of unbroken contact (the *link*),
-    /// or starts a new one if the peer was silent for too long. Only during such a period is this node sure to see every signature that the
-    /// peer sends.
+    /// Records a heartbeat from the peer: the `WatermarkQuery` that it sends twice a slot.
+    ///
+    /// This extends the current period of unbroken contact (the *link*), or starts a new one if the peer was silent for too long. Only
+    /// during such a period is this node sure to see every signature that the peer sends.
     pub(crate) fn record_query(&mut self, peer: PeerIndex, now: Time) {
         let since = self.since(peer, now).unwrap_or(now);
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// After a restart, restores the time since which each peer has been in uninterrupted contact. This node then continues to assume that
-    /// it has seen all of that peer's signatures since that time.
+    /// After a restart, restores for each peer the time since which this node has received all of its signatures, as if there had been no
+    /// downtime. Peers rely on these times when they check their slashing DBs against what this node has seen.
     ///
     /// Call this only if the node was down for at most a slot. On reconnecting, peers resend only the last slot's signatures.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
@@ -62,7 +64,8 @@ impl Links {
         Some(link.since)
     }
 
-    /// Returns every peer that is in uninterrupted contact with this node, and when that contact started.
+    /// Returns every peer that is in uninterrupted contact with this node, and when that contact started. Contact is uninterrupted while
+    /// the peer's heartbeats arrive at most `max_gap_ns` apart.
     pub(crate) fn unbroken(&self, now: Time) -> BTreeMap<PeerIndex, Time> {
         self.links.keys().filter_map(|peer| Some((*peer, self.since(*peer, now)?))).collect()
     }

@@ -1,4 +1,5 @@
-//! Uses the peers' reports to detect whether two processes of this node are running.
+//! Detects whether two processes are running as this node. It relies on the peers, whose replies to this node's periodic queries
+//! (`WatermarkReply`) say whether they see a second process.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +7,13 @@ use qbft::{PeerIndex, Time};
 
 use super::InstanceId;
 
-/// The number of slots after which a peer's report that this node is running twice expires.
+/// The number of slots until a peer's report expires. The report says that a second process is running with the same node key as this one.
 pub(super) const REPORT_TIMEOUT_SLOTS: i64 = 2;
 
 /// Whether two processes are running with this node's identity at the same time, according to its peers' reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DuplicateStatus {
-    /// No peer reports that this node runs twice.
+    /// No peer reports a second process running with the same node key as this one.
     #[default]
     Single,
     /// Some peers report a second process with this node's identity. But they are no more than the number of faulty nodes that the cluster
@@ -24,16 +25,19 @@ pub enum DuplicateStatus {
     Newer,
 }
 
-/// Tracks whether a second process is running with this node's identity, using the latest report from each peer.
+/// Tracks whether a second process is running with the same node key as this one. Each peer says in its periodic `WatermarkReply` whether
+/// it sees one, and only its latest reply counts.
 #[derive(Debug)]
 pub(crate) struct OwnDuplicates {
     me: InstanceId,
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// This process signs no attestation or block before this time. Set when peers report an older process with this node's identity.
+    /// This process signs no attestation or block before this time. Set when peers report that another process, started earlier, is running
+    /// with this node's identity.
     ///
-    /// The deadline holds even if the reports stop. The older process may still be running, and the reporting peer may just have restarted.
+    /// The wait continues even if the reports stop. A peer that has just restarted may stop reporting that process although it is still
+    /// running.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -63,8 +67,8 @@ impl OwnDuplicates {
         }
     }
 
-    /// Recomputes whether this node runs as two processes, from the peers' reports of another process. Drops expired reports first. Returns
-    /// the new status if it has changed.
+    /// Recomputes whether a second process is running with this node's identity, from the peers' reports of having seen one. Drops expired
+    /// reports first. Returns the new status if it has changed.
     pub(crate) fn update(&mut self, now: Time) -> Option<DuplicateStatus> {
         let timeout_ns = self.timeout_ns;
         self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
@@ -101,8 +105,8 @@ impl OwnDuplicates {
         self.status == DuplicateStatus::Newer
     }
 
-    /// Whether two processes of this node are known to be running. Up to f peers may lie, so more than f peers must report the other
-    /// process.
+    /// Whether two processes are known to be running with this node's identity. Faulty peers may lie, so the number of peers that report
+    /// the other process must exceed the number of faulty nodes tolerated.
     pub(crate) fn runs_twice(&self) -> bool {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }

@@ -8,23 +8,23 @@
 //!
 //! # False claims
 //!
-//! A single peer can raise the floors only to the highest slot and target epoch that this node could have signed before it started. So a
-//! false claim costs at most the duties of the epoch in which the node started. Going higher takes claims from f + 1 peers, where f is the
-//! number of faulty nodes tolerated.
+//! Up to f peers may lie, so a claim that could do lasting harm needs f + 1 peers:
 //!
-//! Raising the floor for the source epoch always takes f + 1 peers, because a false one would block attestations until the chain justifies
-//! that epoch.
+//! - One peer can raise the floors to the highest slot and target epoch that this node could have signed before it started. A lie then
+//!   costs at most one epoch's duties.
+//! - Going higher takes f + 1 peers.
+//! - Raising the source epoch always takes f + 1 peers. A false one would block attestations until the chain justifies that epoch.
 //!
 //! # Signatures that no peer reports
 //!
-//! The peers that reply may have been offline when a signature was sent. If the DB lacks it too, the signature is *lost*. Recent signatures
-//! cannot be lost:
+//! A signature is *lost* if the DB lacks it and the peers that reply were offline when it was sent. That cannot happen to a signature made
+//! after either of these times:
 //!
-//! - The DB has every signature since this process started.
-//! - An honest peer's claim covers every signature since it began to receive all of this node's messages.
+//! - When this process started. The DB has every signature since.
+//! - When an honest peer began to receive all of this node's messages. Its claim covers every signature since.
 //!
-//! The earlier of these two times is the cut-off. The node assumes that it has already signed everything that it could have signed by then,
-//! and signs only for later epochs and slots. [`PreviousSignatures`] computes that limit.
+//! The node takes the earlier of the two, and treats every epoch and slot up to then as already signed. [`PreviousSignatures`] computes
+//! that limit.
 
 mod claims;
 mod clearance;
@@ -47,7 +47,8 @@ use super::Watermarks;
 use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
-/// The delay before retrying a failed write of the ledger's floors, the limits at or below which the ledger refuses to sign.
+/// The delay before retrying a failed write to the slashing DB. The write raises the epochs and slots at or below which the DB refuses to
+/// sign.
 const RETRY_MS: i64 = 500;
 
 /// The number of other nodes in the cluster, and how many nodes may be faulty.
@@ -62,50 +63,57 @@ pub(crate) struct ClusterSize {
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
-    /// When the check for an outdated slashing DB began. That is normally when this process started. The check starts again if an older
-    /// process turns out to have been running with this node's key shares, because the DB lacks that process's signatures.
+    /// When this node began checking with its peers that its slashing DB is up to date. That is normally when this process started.
+    ///
+    /// The check starts again if the node finds that an older copy of itself has been running at the same time. The DB lacks whatever that
+    /// copy signed.
     began: Time,
     /// Why the slashing DB is accepted as up to date, or `None` while it could still be an outdated copy.
     trust_reason: Option<TrustReason>,
     /// Each peer's *claim*: the highest epochs and slot that the peer has seen this node sign. The slashing DB is then told to refuse
     /// anything at or below them. Only a peer's first claim counts, so a Byzantine peer cannot keep raising that limit.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// The time since which each peer has been running and recording the signatures that it receives from this node. A peer is left out if
-    /// its clock disagrees with the local clock.
+    /// The time since which each peer has been running and recording the signatures that it receives from this node. This node checks its
+    /// slashing DB against those records, so it must know how far back they go. A peer is left out if its clock disagrees with the local
+    /// clock.
     recording_since: BTreeMap<PeerIndex, Time>,
-    /// For each peer, when its uninterrupted contact with this node began. The peer has missed none of this node's messages since then.
-    /// Peers on an older release are left out.
+    /// For each peer, the time since which that peer has received all of this node's messages. The peer's report of what this node has
+    /// signed is complete only from then on.
+    ///
+    /// Peers on an older release do not report this time, so they are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The time since which the peers' reports cover everything that this node has signed. `None` until enough peers have reported what
-    /// they saw it sign.
+    /// Every signature that this node made after this time is accounted for in the peers' reports. `None` until enough peers have reported
+    /// what they saw it sign.
     ///
     /// The reports are stored locally, so this stays valid even if a peer later restarts and forgets what it saw.
     peers_vouched_since: Option<Time>,
-    /// The time by which all earlier processes of this node had ended.
+    /// A time by which all previous runs of this node had ended.
     ///
-    /// It limits the harm from a lying peer, which could block future duties by reporting that this node has already signed for them. A
-    /// single peer's report is believed only up to the epoch and slot that could have been signed by this time.
+    /// A single peer that reports a signature from a previous run is believed only if it could have been made by this time. So one lying
+    /// peer cannot block future duties by reporting them as already signed.
     ///
-    /// `None` until the peers confirm the local clock, because a slow clock would make that limit too low.
+    /// `None` until the peers confirm the local clock, because a slow clock would make true reports look false.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support `WatermarkQuery`, and so cannot report what they have seen this node sign.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether there is an unconfirmed report that the slashing DB is missing an attestation. A peer says that this node signed a higher
-    /// source epoch than the DB has, but too few peers agree to rule out a lie.
+    /// Whether a peer says that this node signed a higher source epoch than the slashing DB has, and too few peers agree to rule out a lie.
     ///
-    /// The node can neither adopt the report nor ignore it. So it restricts signing until two epochs after its last run ended. By then, any
-    /// missing attestation is too old to conflict with a new one.
+    /// Adopting a false report could block attestations for a long time, while ignoring a true one risks a slashing. So the node restricts
+    /// signing until two epochs after its previous process stopped. By then, any attestation that the DB lacks is too old to conflict with
+    /// a new one.
     is_disputed: bool,
     /// The node may have signed up to this epoch and slot without the slashing DB having a record of it, because the DB may be an outdated
     /// copy. So it signs only for later ones. `None` while this limit is unknown.
     lost_bound: Option<PreviousSignatures>,
-    /// The attestation epochs and block slot at or below which no validator may sign, because the slashing DB may lack signatures up to
-    /// there. An individual validator's lower bound can be higher, if peers have seen later signatures from this node for it.
+    /// The lower bound for signing that applies to all validators. Nothing is signed at or below these epochs and this block slot, because
+    /// the node may already have signed for them without the slashing DB knowing.
+    ///
+    /// Peers' reports can raise the bound further for individual validators.
     common_floor: Watermark,
     floor_write: FloorWrite,
 }
 
-/// Evidence of a rollback: peers have reported signatures by this node that were missing from its ledger.
+/// Evidence that this node's slashing DB was an outdated copy: peers have seen signatures from this node that the DB did not contain.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     /// The validators for which peers have seen signatures from this node that were missing from its slashing DB.
@@ -157,7 +165,8 @@ impl Trust {
         }
     }
 
-    /// Returns the peers that have reported which of this node's signatures they have seen.
+    /// Returns the peers that have reported the highest epochs and slot that they have seen this node sign. These reports show whether the
+    /// local slashing DB is outdated.
     pub(crate) fn responded(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
@@ -188,11 +197,10 @@ impl Trust {
         }
     }
 
-    /// Stores when the peer's current uninterrupted contact with this node began, by the peer's clock. The peer has missed none of this
-    /// node's messages since then.
+    /// Stores the time, as reported by `peer` and by that peer's clock, since which it has received all of this node's messages. The peer's
+    /// list of what this node has signed is complete only from then on.
     ///
-    /// Pass `None` for a peer on an older release, whose replies lack this timestamp. Its contact is assumed never to have been
-    /// interrupted.
+    /// Pass `None` for a peer on an older release, which does not report this time. Such a peer is assumed to have had no interruptions.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -218,9 +226,8 @@ impl Trust {
 
     /// Notes that a second process may have been signing with this node's key shares until now.
     ///
-    /// A peer may lie about what it saw this node sign, so a single peer is believed only about signatures that could have been made before
-    /// a cut-off time. This resets the cut-off, so that reports of the second process's signatures are believed too. The next call to
-    /// `take_floors` sets it to the current time.
+    /// A single peer's report of this node's signatures is normally believed only for duties from before this process started. After this
+    /// call, it is believed for duties up to the next call to `take_floors`, so that it can cover the second process's signatures.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
@@ -270,16 +277,16 @@ impl Trust {
         exceeds_limit
     }
 
-    /// Notes that the peer does not support `WatermarkQuery`, so there is no point in waiting for its reply. Does nothing if the peer has
-    /// already reported what it saw this node sign.
+    /// Notes that the peer does not support `WatermarkQuery`, which asks what it has seen this node sign. So there is no point in waiting
+    /// for its reply. Does nothing if the peer has already sent that information.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.awaits_claim_of(peer) {
             self.unsupported.insert(peer);
         }
     }
 
-    /// Removes a disconnected peer from the `unsupported` set, so that it is queried again when it reconnects. It may have been upgraded by
-    /// then.
+    /// Forgets that a disconnected peer was unable to report what it has seen this node sign. The peer is then asked again when it
+    /// reconnects, because it may have been upgraded.
     pub(crate) fn note_disconnect(&mut self, peer: PeerIndex) {
         self.unsupported.remove(&peer);
     }
@@ -375,8 +382,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Raises the lower bound for signing of all validators to at least `floor`. If the bound has changed, schedules a write to the
-    /// slashing DB, which refuses to sign at or below it.
+    /// Raises the attestation epochs and block slot at or below which no validator may sign, to at least `floor`. If that changes them,
+    /// schedules a write to the slashing DB, which enforces the limit.
     fn raise_common_floor(&mut self, floor: Watermark, now: Time) {
         let raised = self.common_floor.raised_to(floor);
         if raised != self.common_floor {
@@ -389,8 +396,8 @@ impl Trust {
     /// must write the floors to the DB, and pass the outcome to [`Trust::finish_raising`]. Returns `None` if no write is due, or if one is
     /// already in progress.
     ///
-    /// Call this only while the peers' clocks agree with the local clock. The floors come from peers' reports of what this node has signed,
-    /// and a single peer is believed only up to the time of the first call. A wrong clock would make that limit wrong.
+    /// Call this only while the peers' clocks agree with the local clock. The first call stores `now` as the time by which this node's
+    /// previous runs had ended. A report of any later signature is believed only if several peers make it.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -418,11 +425,12 @@ impl Trust {
         Some(floors)
     }
 
-    /// Handles the end of the write that [`Trust::take_floors`] began, which raises the slashing DB's lower bounds for signing. `outcome`
-    /// is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
+    /// Handles the result of writing the lower bounds for signing from [`Trust::take_floors`] to the slashing DB.
     ///
-    /// Returns any evidence that the DB was outdated: the validators for which peers have seen signatures that it did not contain, and
-    /// those peers.
+    /// `outcome` is `None` if the write failed, which schedules a retry. Otherwise it lists the validators for which the DB was possibly
+    /// outdated.
+    ///
+    /// Returns those for which it was definitely outdated, along with the peers that reported the missing signatures.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -446,8 +454,8 @@ impl Trust {
     /// Records a *dispute*: an unconfirmed report from a peer that this node signed a higher source epoch than its slashing DB has. If the
     /// report is true, the DB is missing an attestation.
     ///
-    /// In the first two epochs after the check for an outdated DB began, a new attestation could conflict with the missing one, so the node
-    /// stops trusting the DB. After that, no conflict is possible, and the dispute is only recorded.
+    /// Within two epochs of `self.began` (normally startup), this marks the DB as possibly outdated, which restricts signing. After that,
+    /// the missing attestation is too old to conflict with a new one, so the dispute is only recorded.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -455,8 +463,10 @@ impl Trust {
         }
     }
 
-    /// Returns the validators in `candidates` for which the slashing DB certainly lacked a signature that a peer has reported, and the
-    /// peers that reported those signatures. A higher source epoch that too few peers confirm is not enough.
+    /// Returns the validators in `candidates` for which a peer has reported a higher epoch or slot than the slashing DB held, along with
+    /// those peers.
+    ///
+    /// A higher source epoch counts only if enough peers confirm it, because a single peer could be lying.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -471,8 +481,8 @@ impl Trust {
         Found { behind, claimants }
     }
 
-    /// Returns the next time at which the rollback check must run even if no input arrives: to retry a write to the slashing ledger, or to
-    /// reassess whether the ledger can be trusted.
+    /// Returns the next time at which the check for an outdated slashing DB must run even if no input arrives: to retry a write to the DB,
+    /// or to reassess whether the DB is up to date.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
         let retry_at = match self.floor_write {
             FloorWrite::Due(at) if at > now => Some(at),

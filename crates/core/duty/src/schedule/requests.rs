@@ -99,8 +99,8 @@ impl Schedule {
     /// Whether an epoch's duties must be requested again: they are incomplete, a reorg changed them, or they have no dependent root to
     /// detect a reorg with.
     ///
-    /// A cluster with no validators on chain never gets a dependent root. It therefore repeats the request for that reason only every
-    /// `ABSENT_SLOTS` slots, instead of every slot.
+    /// A cluster with no validators on chain never gets a dependent root. For such a cluster, a missing root causes a new request only once
+    /// every `ABSENT_SLOTS` slots.
     fn needs_resolving(&self, resolved: &Resolved, slot: Slot) -> bool {
         let is_time =
             self.knows_validators() || slot.0 >= resolved.resolved_in.0.saturating_add(ABSENT_SLOTS);
@@ -126,8 +126,10 @@ impl Schedule {
         })
     }
 
-    /// Whether this node could have missed a reorg that changed the duties in `resolved`. True if, by `slot`, at least `SILENT_SLOTS` slots
-    /// have passed since both the latest head block and the fetch of those duties.
+    /// Whether this node could have missed a reorg that changed the duties in `resolved`. It learns of reorgs from head events, so it
+    /// cannot rule one out while those have stopped.
+    ///
+    /// True if the latest head and the fetch of the duties are each at least `SILENT_SLOTS` slots older than `slot`.
     fn is_unwatched(&self, resolved: &Resolved, slot: Slot) -> bool {
         let latest_head = self.head.map_or(0, |head| head.slot.0);
         slot.0 >= latest_head.max(resolved.resolved_in.0).saturating_add(SILENT_SLOTS)

@@ -21,10 +21,12 @@ pub(super) struct Resolved {
     /// The first slot whose duties may be wrong, because they came from a beacon node that was missing blocks. `None` if the beacon node
     /// was not lagging.
     ///
-    /// This is one slot before the response arrived, because the node still starts the previous slot's duties when it receives them.
+    /// This is the slot before the one in which the duties were fetched, because newly fetched duties are still started if they are one
+    /// slot late.
     pub(super) lagging_since: Option<Slot>,
-    /// The past slot ranges in which this node used duties from a beacon node that was missing blocks. Maps each range's first slot to its
-    /// last. Kept after the duties are refetched, to explain duties that were missed in those slots.
+    /// The past slot ranges in which this node's duty assignments may have been wrong, because they came from a beacon node that was behind
+    /// the chain. Maps each range's first slot to its last. Kept after the assignments are refetched, to explain duties that were missed in
+    /// those slots.
     pub(super) lagged: BTreeMap<Slot, Slot>,
     /// The kinds of duty, such as attester or proposer, for which this node has not yet got the epoch's assignments from a beacon node.
     pub(super) unknown: BTreeSet<DutyKind>,
@@ -32,7 +34,7 @@ pub(super) struct Resolved {
     /// epoch begins.
     pub(super) resolved_in: Slot,
     pub(super) attesters: BTreeMap<Slot, BTreeMap<GroupKey, AttesterDuty>>,
-    /// The attesters' keys by slot and validator index, which is how an attestation identifies its attester.
+    /// The attesters' public keys, by slot and validator index. An attestation identifies its attester by those two values, not by its key.
     pub(super) keys: BTreeMap<(Slot, ValidatorIndex), GroupKey>,
     pub(super) proposers: BTreeMap<Slot, ProposerSlot>,
     pub(super) sync_members: BTreeMap<GroupKey, SyncMember>,
@@ -43,8 +45,8 @@ pub(super) struct Resolved {
 pub(super) type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {
-    /// Copies into `later`, a newer beacon node response for the same epoch, any duties that `self` has and `later` lacks. Duties whose
-    /// dependent root has changed are not copied.
+    /// Copies into `later`, a newer beacon node response for the same epoch, any duties that `self` has and `later` omits. Duties whose
+    /// dependent root has changed are not copied. So only a reorg can remove a known duty, and an incomplete response cannot.
     pub(super) fn add_omitted(&self, later: &mut EpochDuties) {
         let root = self.proposer_dependent_root;
         if !root.is_zero() && root == later.proposer_dependent_root {

@@ -19,7 +19,8 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) fork: Fork,
     /// The attestation data that the cluster decided on, or `None` if this node does not know it yet.
     pub(crate) decided: Option<&'a AttestationData>,
-    /// The validators on duty according to the local beacon node, or `None` if not known yet.
+    /// The cluster's validators that attest in this slot according to the local beacon node, or `None` if not known yet. Only they can be
+    /// aggregators.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
     /// Whether each validator is selected as an aggregator. Only lists validators whose combined selection proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
@@ -74,7 +75,8 @@ fn check_aggregator(
     if selected.get(&Assignment::from(*key)) == Some(&false) { Err(Reason::NotAnAggregator) } else { Ok(()) }
 }
 
-/// The checks of aggregates that do not depend on the state of the chain.
+/// Checks the proposed aggregates without using chain state. There must be at least one. Each must be for `slot`, cover exactly one
+/// committee, have a valid `index` for `fork`, and have a participant. All aggregators of a committee must have the same aggregate.
 pub(super) fn intrinsic_aggregates(
     set: &BTreeMap<GroupKey, Attestation>,
     slot: Slot,
@@ -115,7 +117,8 @@ pub(crate) struct ContributionView<'a> {
     /// The block root in each validator's sync committee message. Lists only messages whose partial signatures have been combined into a
     /// full signature.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
-    /// The contributions that the local beacon node has.
+    /// The sync committee contributions from the local beacon node, keyed by the aggregating validator. `None` if this node has not
+    /// obtained any.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
     /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
     /// Such a delay suggests that honest nodes disagree.

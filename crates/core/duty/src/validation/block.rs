@@ -24,11 +24,12 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) randao_reveal: Option<SignatureBytes>,
     /// The status of the block's parent in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) parent: Option<BlockStatus>,
-    /// How many blocks of the local beacon node's chain the proposed block would skip: those between its parent and the duty's slot.
+    /// How many blocks the proposed block would orphan: those in the local beacon node's chain after its parent and before its slot. Zero
+    /// if it builds on the latest of that chain's blocks.
     pub(crate) later_blocks: u8,
     /// Whether this node had received and verified its head block before the attestations of that block's slot were due.
     pub(crate) is_head_timely: bool,
-    /// The addresses that the block may pay.
+    /// The addresses that are acceptable as the block's fee recipient.
     pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster accepts blocks from builders.
     pub(crate) takes_builders: bool,
@@ -74,11 +75,12 @@ pub(crate) struct ProposerView<'a> {
 /// that it pays enough.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alternative {
-    /// The local beacon node has not built its own block yet, but may still do so in time for a comparison with the leader's block.
+    /// The local beacon node has not built a block yet, but may still do so in time to judge the block that the consensus leader has
+    /// proposed.
     Awaited,
-    /// The local beacon node did not build a block in time.
+    /// The local beacon node did not build a block in time, so there is nothing to compare the consensus leader's block with.
     Missing,
-    /// The local beacon node has built this block.
+    /// The local beacon node has built a block for the slot. The field summarises it, for comparison with the consensus leader's block.
     Built(OwnBlock),
 }
 
@@ -90,14 +92,16 @@ pub(crate) struct OwnBlock {
     pub(crate) has_bid: bool,
     /// What the block pays the fee recipient, in Gwei, if that is known.
     pub(crate) pays_gwei: Option<u64>,
-    /// The payload on which the block builds (Gloas).
+    /// The block hash of the execution payload on which the local beacon node's block builds (Gloas).
     pub(crate) parent_payload: Option<Hash32>,
-    /// Whether the block builds on its parent's payload rather than an earlier one. `None` if unknown.
+    /// Whether the block builds on its parent block's execution payload. From Gloas on, a block can instead skip that payload, for example
+    /// if it arrived late, and build on the one before. `None` if unknown.
     pub(crate) keeps_parents_payload: Option<bool>,
 }
 
 impl OwnBlock {
-    /// Summarizes the local beacon node's block, whose bid is worth `bid_gwei` if it has one.
+    /// Extracts from `proposal`, the local beacon node's block, what is needed to compare it with the consensus leader's block: what it
+    /// builds on, and what it pays. `bid_gwei` is the value of its builder bid, if it has one.
     pub(crate) fn of(proposal: &Proposal, bid_gwei: Option<u64>, info: &FetchInfo) -> OwnBlock {
         let payload_gwei = if proposal.is_payload_empty() { Some(0) } else { info.payload_gwei };
         OwnBlock {
@@ -151,14 +155,15 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Whether this node checks that the consensus leader's block pays the proposer enough. The first matching rule applies:
+/// Whether this node checks that the consensus leader's block pays the proposer enough.
 ///
-/// 1. Check if validation is strict (`view.is_lenient` is false).
-/// 2. Skip if the block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
-/// 3. Skip after the first consensus round, so as not to miss the proposal.
-/// 4. Check if this node can judge the bid: it is zero, or there is a local block to compare it with. Other nodes' votes are not enough
-///    here, because a node without a good block of its own would accept a low bid.
-/// 5. Otherwise, skip only if an honest node has accepted the block (`view.is_seconded`).
+/// It always does, unless there are signs that honest nodes see the chain differently (`view.is_lenient`). It then skips the check in any
+/// of these cases:
+///
+/// - The block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
+/// - The first consensus round is over, and the proposal could be missed.
+/// - The bid is above zero, there is no local block to compare it with, and f + 1 nodes support the block (`view.is_seconded`). Their
+///   support alone is not enough, because a node without a good block of its own would accept a low bid.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -168,11 +173,11 @@ fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     view.is_first_round && (can_validate || !view.is_seconded)
 }
 
-/// Checks that the proposed block builds on its parent's execution payload (Gloas). Rejects it if it skips that payload, but the block from
-/// this node's own beacon node builds on it. If the payload arrived in time, fork choice would orphan a block that skips it.
+/// Checks which execution payload the proposed block builds on (Gloas). The block is rejected if it skips its parent's payload while the
+/// local beacon node's block builds on that payload. If the payload arrived in time, fork choice would orphan a block that skips it.
 ///
 /// The rejection stands even if peers have voted for the block. Their votes prove little, because several honest nodes, including the
-/// leader, may all have missed the payload.
+/// consensus leader, may all have missed the payload.
 fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if view.fork < Fork::Gloas || view.is_late {
         return Validity::Accept;
@@ -221,13 +226,15 @@ fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>
     }
 }
 
-/// Whether the proposed block skips too many blocks of the local chain:
+/// Whether the proposed block builds on too old a parent, and so skips too many blocks of the local chain:
 ///
 /// - Skipping one late block is fine. Beacon nodes do that deliberately.
-/// - Skipping one timely block is rejected, because the skipped block has its slot's attestations, so the proposed block would be orphaned.
+/// - Skipping one timely block is rejected. That slot's attesters have voted for it, so fork choice would prefer it to the proposed block.
 ///   `view.is_lenient` lifts this rule, because honest nodes can disagree on timeliness.
 /// - Skipping two blocks is rejected even with `view.is_lenient`. The proposed block would be orphaned, and would only put the publishing
 ///   beacon node on a fork.
+///
+/// The parent is never too old if the local beacon node has built its own block on it.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
@@ -258,8 +265,13 @@ fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_enough { Validity::Accept } else { Validity::Refuse(Reason::PaysTooLittle) }
 }
 
-/// Whether a bid pays enough compared with the local block. Without this rule a leader could take a bid of zero from its own builder,
-/// and keep the fees.
+/// Whether the builder bid in the consensus leader's block, `bid` in Gwei, is high enough. Without this check, the leader could take a bid
+/// of zero from a builder that it controls, and keep the fees.
+///
+/// `own` is the local beacon node's block. Returns false if its value is unknown. Otherwise the bid must reach both of these:
+///
+/// - The configured minimum bid. If `own` also uses a builder's bid and that is lower, matching it is enough.
+/// - Half the value of `own`. If builders are disabled and `own` is self-built, its full value.
 fn is_fair_bid(bid: u64, own: OwnBlock, view: &ProposerView<'_>) -> bool {
     // The local beacon node saw the public bids too, and preferred a payload whose value it does not report.
     let Some(pays) = own.pays_gwei else { return false };
@@ -271,7 +283,9 @@ fn is_fair_bid(bid: u64, own: OwnBlock, view: &ProposerView<'_>) -> bool {
     bid >= minimum.max(least)
 }
 
-/// The checks of a block that do not depend on the state of the chain.
+/// Checks a proposed block without using chain state. It must have the right slot and fork, a payload, and one of `fee_recipients`.
+///
+/// The fee recipient of a builder's block cannot be checked before Gloas. Such a block passes only if `takes_builders` is true.
 pub(super) fn intrinsic(
     proposal: &Proposal,
     (slot, fork): (Slot, Fork),

@@ -1,8 +1,8 @@
-//! Draws three conclusions from the peers' cluster locks:
+//! Each peer reports which cluster lock it uses. This module compares those reports with this node's cluster lock, to decide:
 //!
-//! - Whether restored key shares are still valid (docs/protocol/rollback-check.md).
-//! - When old key shares may be deleted (docs/protocol/changes.md).
-//! - When a peer's different lock is a problem (docs/protocol/changes.md).
+//! - Whether key shares restored from a backup are still valid (docs/protocol/rollback-check.md).
+//! - When the old key shares may be deleted after a resharing (docs/protocol/changes.md).
+//! - When a peer has used a different cluster lock for too long (docs/protocol/changes.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,13 +23,13 @@ const RESTART_SLOTS: u64 = 2;
 /// How a peer's cluster lock (the file that lists the cluster's operators, validators and public key shares) compares with this node's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerLock {
-    /// The peer is not connected, or has not reported yet.
+    /// The peer is not connected, or has not yet reported which cluster lock it uses.
     #[default]
     Unknown,
     /// The peer runs the same lock as this node.
     Same,
-    /// The peer has a different cluster lock, but there is no sign of a resharing. Typically, one of the two locks has additional
-    /// validators.
+    /// The peer has a different cluster lock, but has not announced a different set of key shares. Typically, one of the two locks has
+    /// additional validators.
     Other,
     /// The peer still uses key shares from before a resharing that this node has completed.
     OldShares,
@@ -76,15 +76,17 @@ impl Comparison {
     }
 }
 
-/// Whether the cluster still uses the key shares that this node restored from a backup. The doppelganger check alone cannot tell: it would
-/// see no activity if the shares were replaced but the nodes with the new shares are offline.
+/// Whether the cluster still uses the key shares that this node restored from a backup.
+///
+/// The doppelganger check alone cannot tell. Seeing no attestations does not prove that the shares are current: the cluster may have newer
+/// shares on nodes that are offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The cluster still uses the restored key shares. Either this node's operator has confirmed that by hand, or every peer has the same
-    /// cluster lock and none reports that the shares are being replaced.
+    /// cluster lock and none reports a resharing.
     ///
-    /// Only in this state do epochs without attestations count towards passing the doppelganger check. In other states, the silence could
-    /// just mean that nodes with newer shares are offline.
+    /// The doppelganger check can pass on epochs without attestations only in this state. Otherwise the validators might be quiet just
+    /// because the nodes with newer shares are offline.
     Confirmed,
     /// It is not yet known whether the cluster still uses the restored key shares. Lists the peers that have yet to confirm this by running
     /// the same cluster lock, with no expiry set for its shares. A one-operator cluster has no peers, so the list is empty and the operator
@@ -98,14 +100,15 @@ pub enum RestoredShares {
 impl RestoredShares {
     /// Decides whether the cluster still uses the key shares that were restored from a backup:
     ///
-    /// - `Replaced` if more than f peers use shares that are unknown to this node, where f is the number of faulty nodes tolerated.
-    /// - Otherwise `Confirmed` if this node's operator has recently confirmed the shares by hand, or if every peer confirms them.
+    /// - `Replaced` if more peers use unknown shares than the cluster tolerates as faulty.
+    /// - Otherwise `Confirmed` if this node's operator has recently confirmed the shares by hand, or if every peer has this node's cluster
+    ///   lock and none has a resharing scheduled.
     /// - Otherwise `Unconfirmed`.
     ///
-    /// A peer confirms by running this node's cluster lock, unless its shares are due to be replaced (`peers_with_last_epoch`). All peers
-    /// must confirm, because a mere threshold of them might be outdated too, and cut off from the nodes with newer shares.
+    /// A mere threshold of peers is not enough. They might be outdated too, and cut off from the nodes with newer shares.
     ///
-    /// `confirmed_at`, the time of the operator's confirmation, and `now` are Unix seconds.
+    /// `peers_with_last_epoch` lists the peers with a resharing scheduled. `confirmed_at`, the time of the operator's confirmation, and
+    /// `now` are Unix seconds.
     pub(super) fn assess(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -140,42 +143,46 @@ impl RestoredShares {
 pub(super) struct Holder {
     /// How the cluster lock that this operator's node uses compares with the local node's.
     pub(super) lock: PeerLock,
-    /// Whether the node reports that all its key shares for `lock` are backed up.
+    /// Whether this operator's node reports that it has a backup of all the key shares that it currently uses.
     pub(super) has_backup: bool,
     /// Whether the node reports that it cannot do its duties.
     pub(super) is_unable: bool,
-    /// Whether the node has attested recently, or `None` if no validator is active.
+    /// Whether this operator's node has recently sent a partial attestation, which shows that its key shares work. `None` if no validator
+    /// is active.
     pub(super) has_attested: Option<bool>,
 }
 
-/// A requirement that an operator has not met yet after a resharing, as far as this node can tell from that operator's reports and
-/// attestations. This node keeps its old key shares until every operator runs the current lock, has a backup, and can sign.
+/// Why one operator is holding up the deletion of old key shares after a resharing.
+///
+/// This node keeps its old shares until every operator uses the new cluster lock, has a backup, and can sign. It judges that from each
+/// operator's reports and attestations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node has not reported that it uses this node's current cluster lock, which has the new key shares.
     Lock,
-    /// The operator's node has not reported to this node that its new key shares are backed up.
+    /// The operator has not reported a backup of their new key shares, so the old shares cannot be deleted yet.
     Backup,
-    /// There is no evidence that the operator's new key shares work. Its node reports that it cannot do its duties, or has sent no partial
-    /// attestation recently although validators are active.
+    /// The operator has not shown that they can sign with their new key shares. Either their node reports that it cannot do its duties, or
+    /// it has sent no partial attestation recently although validators are active.
     Signatures,
 }
 
 /// Whether a node may delete its old key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Keep the old key shares. Some operators have not yet proved that their new shares work and are backed up. For each missing proof,
-    /// the map lists the operators that owe it.
+    /// Keep the key shares from before the resharing, because some operators have not yet shown that their new shares work and are backed
+    /// up. Maps each unmet requirement to the operators that have yet to meet it.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
-    /// Keep the old shares until this epoch begins.
+    /// Keep the key shares from before the resharing until this epoch begins. All operators are ready, but the minimum retention time has
+    /// not passed.
     WaitUntil(Epoch),
     /// Delete the old key shares. Every operator's new shares are working and have a backup.
     Delete,
 }
 
 impl Holder {
-    /// Returns the first requirement that this operator does not meet yet: running the current lock, having a backup, or being able to
-    /// sign. The operator must meet all three before the old key shares can be deleted.
+    /// Returns the first requirement that this operator does not meet yet: using the same cluster lock as this node, having a backup, or
+    /// being able to sign. The operator must meet all three before the key shares from before a resharing can be deleted.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);
@@ -192,13 +199,13 @@ impl Holder {
 }
 
 impl Retention {
-    /// Decides whether the old key shares may be deleted `now`. `last_epoch` is the last epoch in which they could sign. `holders`
-    /// describes the new shares of each operator, including this node's operator.
+    /// Decides whether the key shares from before a resharing may be deleted `now`. `last_epoch` is the last epoch in which they could
+    /// sign. `holders` describes the new shares of each operator, including this node's operator.
     ///
     /// The old shares are kept for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
     ///
-    /// Reports from only a threshold of operators would not be enough. A faulty operator may report new shares that it does not have. The
-    /// cluster could then be left with too few new shares to sign.
+    /// Waiting for only a signing threshold of operators would be unsafe. If one of them lied about having new shares, the cluster could be
+    /// left with too few to sign.
     pub(super) fn assess(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {

@@ -44,10 +44,11 @@ impl Lifecycle {
         }
     }
 
-    /// Requests a new *share bundle*, an encrypted copy of this lock's key shares, if the existing one is missing or outdated.
+    /// Adds an action to `step` that creates a new *share bundle*, if the existing one is missing or outdated. The bundle is an encrypted
+    /// copy of this node's key shares for the cluster lock whose hash is `lock`.
     ///
-    /// Each backup has a recovery key, and the bundle is encrypted to these keys. So adding or discarding a backup can make the bundle
-    /// outdated.
+    /// Each of the node's backups has its own key pair, and the bundle is encrypted to their public keys. So adding or discarding a backup
+    /// can make the bundle outdated.
     fn request_bundle_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         let existing = disk
@@ -72,7 +73,8 @@ impl Lifecycle {
     /// Deletes the backup's decryption key once a node restored from that backup no longer needs it.
     ///
     /// If the backup is outdated, the node uses the key to decrypt its newer key shares, which peers store in encrypted form. So the key is
-    /// kept until the restore is complete, and at least `threshold` nodes, counting this one, run the same cluster lock as this node.
+    /// kept until the restore is complete and the node's cluster lock is evidently current: enough nodes to sign (`threshold`, counting
+    /// this one) use it.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
@@ -89,7 +91,8 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the old key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
+    /// Deletes the key shares from before a resharing, once that is safe. They are the only fallback if too many new shares get lost, but
+    /// as long as they exist, they can be stolen.
     pub(super) fn delete_old_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
         let previous_last_epochs: &[Option<Epoch>] = &facts.disk.old_shares;
         // Old key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete nothing.

@@ -21,8 +21,8 @@ pub struct Facts<'a> {
     pub unix_s: u64,
     /// The state of the node's data directory when it was last read.
     pub disk: &'a Disk,
-    /// The operators' signed reports that this node's current or earlier cluster locks were replaced by newer ones. Includes reports that
-    /// are not yet on disk.
+    /// Signed statements in which operators confirm that the cluster has moved on from one of this node's cluster locks, current or
+    /// earlier, to a newer one. They tell the node whether its key shares have been replaced. Includes statements that are not yet on disk.
     pub proofs: &'a ReplacementProofs,
     /// All operators of the current lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
@@ -41,9 +41,10 @@ pub struct Facts<'a> {
 /// The parts of the node's current or next cluster lock that `Lifecycle::step` needs to plan restarts and the switch to a new lock.
 #[derive(Clone, Debug)]
 pub struct OwnLock {
-    /// The lock's hash, the hash of its key shares, and the public keys of its nodes.
+    /// The cluster lock's hash, the hash of its public key shares, and the public keys of its nodes.
     pub summary: LockSummary,
-    /// The lock's position in the sequence of the cluster's locks.
+    /// This lock's place in the cluster's sequence of locks, which tells whether it is older or newer than another. The order follows from
+    /// when its key shares start signing, and then from its number of validators.
     pub generation: Generation,
     /// How many key shares it takes to sign.
     pub threshold: u64,
@@ -61,7 +62,7 @@ pub struct Next {
     pub is_verified: bool,
 }
 
-/// A validator's exit.
+/// An unsigned voluntary exit message, with the public key of its validator.
 pub type Exit = (GroupKey, VoluntaryExit);
 
 /// The stored state of the brake, which halts signing after a slashing: the contents of `brake.json` and `brake-acknowledged.json`.
@@ -84,14 +85,17 @@ pub struct Disk {
     /// The last epoch in which the slashing DB lets the current key shares sign, because new shares take over afterwards. `None` if it
     /// stores no such limit.
     pub promised: Option<Epoch>,
-    /// Whether the ceremony is over for all operators. Until then, the peers may still need messages from this node.
+    /// True if this node has no unfinished key ceremony for a cluster change.
+    ///
+    /// A ceremony is unfinished while its saved messages are still on disk. The node keeps them until all operators have finished, because
+    /// peers may need them again.
     pub is_ceremony_over: bool,
     /// The time at which the operator confirmed that the restored key shares are valid, in Unix seconds.
     pub confirmed_at: Option<u64>,
     /// Whether the latest backup has all key shares of the current lock.
     pub has_backup: bool,
-    /// One entry for each set of key shares from an earlier cluster lock that is still on disk. Each holds the last epoch in which that set
-    /// was allowed to sign, or `None` if that is unknown.
+    /// One entry for each set of old key shares that a resharing has replaced, but that is still on disk. Each entry is the last epoch in
+    /// which that set was allowed to sign, or `None` if that is unknown.
     pub old_shares: Vec<Option<Epoch>>,
     /// The public encryption keys of this node's backups. Each backup holds the matching secret key. The node encrypts its later key shares
     /// to these keys and has its peers store the result, so that an older backup can still recover those shares.
@@ -104,14 +108,15 @@ pub struct Disk {
     /// One unencrypted header for each share bundle on disk. A share bundle is an encrypted copy of one node's key shares, either this
     /// node's or a peer's.
     pub share_bundles: Vec<Label>,
-    /// Whether a peer stores a share bundle for this node, which is an encrypted copy of this node's new key shares. A node restored from a
-    /// backup no longer has the bundle on its own disk, and knows of it only from that peer.
-    pub has_bundle_at_peer: bool,
-    /// The voluntary exits that this node has signed with its current key shares, but not yet with those of the next cluster lock. They
-    /// still lack enough partial signatures.
+    /// Whether a peer stores an encrypted copy of this node's key shares (a share bundle).
     ///
-    /// The node signs them again with the new shares. It does not if the next lock has a lower threshold, because fewer operators could
-    /// then complete the exits.
+    /// After a restore from backup, this is the only sign that such a copy exists, because the node no longer has it on its own disk.
+    pub has_bundle_at_peer: bool,
+    /// The voluntary exits that this node has signed with its current key shares, but not yet with the new shares from a resharing. Covers
+    /// only exits that too few operators have signed so far.
+    ///
+    /// The node signs them again with the new shares, unless the resharing lowers the threshold. The operator never agreed that fewer
+    /// operators could complete these exits.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The stored state of the brake, which halts signing after a slashing. `None` if one of its files cannot be read.
     pub brake: Option<StoredBrake>,
@@ -122,26 +127,26 @@ pub struct Disk {
 pub struct Operator {
     /// Whether the operator's node is connected to the local node.
     pub is_connected: bool,
-    /// A short hash that identifies the key shares that the operator's node says it uses. Set only if it differs from the local node's
-    /// hash.
+    /// A short hash that identifies the set of key shares that the operator's node says it uses. It covers the public shares of all
+    /// operators, so it is normally the same on every node. Set only if it differs from the local node's hash.
     pub other_shares: Option<SharesTag>,
-    /// If the operator runs a second node, a short hash that identifies that node's key shares. After changing the cluster with `phalanx
-    /// edit`, an operator runs a new node beside the old one.
+    /// If the operator runs a second node, a short hash that identifies that node's set of key shares. After a cluster change with `phalanx
+    /// edit`, an operator runs two nodes: the old one signs until its shares expire, and the new one takes over with the new shares.
     pub second_shares: Option<SharesTag>,
     /// The hash of the lock that this operator's node runs. `None` until that node has reported its lock.
     pub lock: Option<Root>,
     /// The hash of the new cluster lock that this operator's node will switch to after a cluster change. An all-zero hash means that no
     /// switch is pending. `None` means unknown, because the node's release does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the operator's node reports that it will stop signing with its key shares after a certain epoch (its *promise*), because new
-    /// shares will replace them.
+    /// Whether the operator's node reports that it knows of a last epoch for its key shares, after which new shares take over.
     ///
-    /// The node may only have learned that epoch from a cluster change, so this does not show that its slashing DB enforces the limit yet.
+    /// This does not prove that its slashing DB enforces that limit yet. The node may only have read the epoch in the messages about a
+    /// cluster change.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,
     /// Whether the operator's node reports that it is currently unable to perform validator duties.
     pub is_unable: bool,
-    /// The latest epoch for which the node has sent partial attestations.
+    /// The latest epoch for which this operator's node has sent partial attestations.
     pub attested_in: Option<Epoch>,
 }

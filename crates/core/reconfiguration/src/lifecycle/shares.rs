@@ -10,34 +10,35 @@ use super::assessment::PeerLock;
 use crate::node_state::Phase;
 use crate::replacement::ReplacementProofs;
 
-/// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
+/// Warn the operator of an unfinished key ceremony this many epochs before the current key shares expire.
 ///
-/// The old shares expire [`dkg::NOTICE_EPOCHS`] epochs after a ceremony sets their expiry. So the warning comes when the ceremony has run
-/// for about two epochs. A normal ceremony takes only seconds.
+/// A key ceremony that replaces the shares sets them to expire [`dkg::NOTICE_EPOCHS`] epochs later, so that the new shares can take over.
+/// The warning therefore comes when the ceremony has run for about two epochs. A normal ceremony takes only seconds.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
-/// Whether the key shares of a node's current cluster lock are valid, about to expire, or already replaced. The epoch in a variant is their
-/// expiry: they may sign up to and including that epoch.
+/// Whether the key shares that a node currently uses are valid, about to expire, or already replaced by a resharing. The epoch in a variant
+/// is their expiry: they may sign up to and including that epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SharesState {
-    /// The shares are valid, and are not known to expire.
+    /// The key shares are valid, and no resharing is known to have set an epoch after which they stop signing.
     #[default]
     Current,
-    /// This node is in a key ceremony that replaces its shares, and its slashing ledger will refuse to sign after this epoch. No operator
-    /// is known to have finished the ceremony yet.
+    /// This node is in a key ceremony that replaces its key shares. It has *promised* to stop signing with the current shares after this
+    /// epoch, and its slashing DB enforces that. No operator is known to have finished the ceremony yet.
     Promised(Epoch),
     /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its current
     /// key shares expire after the given epoch.
     LacksLock(Epoch),
-    /// The slashing DB will refuse all blocks and attestations after this epoch, because of a key ceremony that this process is not
-    /// running. A key ceremony sets that limit so that new key shares can take over.
+    /// The slashing DB will refuse all blocks and attestations after this epoch, so that new key shares can take over. But the running node
+    /// knows nothing of the key ceremony that stored this limit.
     ///
     /// There are two possible causes:
     ///
     /// - The operator ran the key ceremony separately, with `phalanx edit`.
     /// - The slashing DB was restored from a backup made during a key ceremony.
     PromisedElsewhere(Epoch),
-    /// The node has its next key shares, and switches to them automatically after this epoch.
+    /// The node has new key shares from a resharing. The current shares sign through the given epoch, and the node then switches to the new
+    /// ones automatically.
     HandingOver(Epoch),
     /// The cluster has removed this operator. The operator's shares sign until the end of this epoch.
     Removed(Epoch),
@@ -49,36 +50,39 @@ pub enum SharesState {
     Contradicted(Vec<PeerIndex>),
 }
 
-/// What the operator has to do about the state of the node's key shares.
+/// What the operator has to do when the node's key shares are about to expire without a replacement, or may already be outdated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fix {
-    /// Settle an unfinished ceremony. If any operator has the new lock, copy it from that operator. Otherwise all operators abandon the
-    /// change.
+    /// Resolve a key ceremony that has not finished. If it has produced a new cluster lock on any operator's node, copy the lock from that
+    /// operator. Otherwise all operators abandon the cluster change.
     SettleCeremony,
     /// The other operators have finished a key ceremony, but this node did not get the resulting cluster lock. Copy that lock from one of
     /// them.
     CopyLock,
-    /// A key ceremony has given this node's key shares an expiry epoch, so that new shares can take over. But this node has no new shares
-    /// and is not creating any. The operator must do one of these:
+    /// A key ceremony has set a last epoch in which this node's key shares may sign. But this node has no new shares to continue with, and
+    /// is not creating any. The operator must do one of these:
     ///
-    /// - If `phalanx edit` has created a new cluster lock, start a second node with it. This node signs through the expiry epoch, and the
-    ///   second node signs from then on. Stop this node afterwards.
-    /// - If no new cluster lock exists, cancel the expiry in the slashing DB, so that the current shares keep signing.
+    /// - If `phalanx edit` has created a new cluster lock, start a second node with it, which takes over after that epoch. Then stop this
+    ///   node.
+    /// - If no new cluster lock exists, remove the limit with `phalanx slashing resume --no-new-shares`, so that the current shares keep
+    ///   signing.
     RunNewNode,
-    /// Restore a backup, so that the node can fetch and decrypt the copy of its new key shares that its peers store. Without a backup, the
-    /// cluster has to replace the operator.
+    /// The cluster has new key shares, but this node does not have its own. Restore a backup: it holds the key to decrypt the copy of those
+    /// shares that the peers store. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// Contact the other operators to find out whose key shares are newer. Each operator with the older shares must stop their node and
-    /// restore a backup.
+    /// Several peers use a set of key shares that this node does not know, so one side has missed a resharing. Contact the other operators
+    /// to find out whose shares are newer. Each operator with the older shares must stop their node and restore a backup.
     ContactOperators,
 }
 
-/// The facts from which [`SharesState::assess`] decides whether the node's key shares are current, expiring or replaced.
+/// The facts from which [`SharesState::assess`] decides whether the node's key shares are current, are about to be replaced by a resharing,
+/// or already have been.
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
     /// The progress of a cluster change on this node.
     pub phase: Phase,
-    /// The key shares' expiry epoch, if the slashing ledger has stored one. The ledger refuses to sign after this epoch.
+    /// The last epoch in which the slashing DB lets the current key shares sign, or `None` if it stores no such limit. A key ceremony sets
+    /// this limit, as the node's *promise* to stop signing before new shares take over.
     pub promised: Option<Epoch>,
     /// If the node has new key shares that are not in use yet: the last epoch of the current shares, after which the new ones sign.
     pub handover: Option<Epoch>,

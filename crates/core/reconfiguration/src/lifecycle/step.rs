@@ -10,12 +10,13 @@ use super::assessment::{PeerLock, RestoredShares, Retention};
 use super::facts::{Exit, StoredBrake};
 use super::shares::SharesState;
 
-/// The result of one lifecycle step: the actions to execute, when to run next, and findings for the operator.
+/// The result of one call of `Lifecycle::step`, which reviews a running node's cluster lock and key shares: the actions to execute, when to
+/// call it again, and a status for the operator.
 #[derive(Debug, Default)]
 pub struct Step {
-    /// The actions that are due now.
+    /// The actions that the node must execute now, such as restarting with a new cluster lock or deleting old key shares.
     pub actions: Vec<Action>,
-    /// The time at which the next step must run, even if no input has changed.
+    /// The time at which the node must call `Lifecycle::step` again, even if no input has changed.
     pub wake: Option<Time>,
     /// Whether the key shares were restored from a backup, and it is not yet confirmed that the cluster still uses them.
     ///
@@ -33,8 +34,8 @@ pub struct Step {
 /// documented as "not retried" are returned only once each time their cause arises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A security-sensitive action. It touches the key shares, the slashing ledger, or the *recovery secret*, which decrypts the copies of
-    /// this node's key shares that peers store.
+    /// A security-sensitive action, such as deleting old key shares. It touches the key shares, the slashing DB, or the secret key from a
+    /// restored backup. That key decrypts the copies of this node's key shares that peers store.
     Keys(KeyAction),
     /// Stop (`true`) or resume (`false`) the signing of attestations and blocks. Signing stops while the cluster may have replaced this
     /// node's key shares: more peers than could be faulty report that they use a set of shares unknown to this node.
@@ -74,20 +75,25 @@ pub enum Action {
 pub enum KeyAction {
     /// Make the slashing DB refuse all blocks and attestations after this epoch.
     ///
-    /// This action is not retried, because the slashing DB handles a failed write itself. It refuses all signing until it is reopened, and
-    /// then repeats the write.
+    /// This action is not retried, because the slashing DB recovers from a failed write itself. After a failure, the DB refuses all signing
+    /// until its file has been reopened, and then repeats the write.
     Expire(Epoch),
     /// Sign these exits again, with the new key shares from a resharing. The node has signed them with its old shares, but they still lack
     /// enough partial signatures.
     CarryExits(BTreeSet<Exit>),
-    /// Create a share bundle (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
+    /// Create a share bundle: an encrypted copy of this node's key shares, for its peers to store.
+    ///
+    /// The fields are the hash of the cluster lock that the shares belong to, and the public keys to encrypt to. There is one key pair per
+    /// backup of this node, so a node restored from such a backup can decrypt the bundle.
     Seal(Root, Vec<String>),
-    /// Delete the old key shares.
+    /// Delete the key shares that a resharing has replaced, and that the node has kept as a fallback.
     DeleteOldShares,
-    /// Delete the secret key that came with the restored backup. This key decrypts the copies of this node's key shares that peers store.
-    /// If it stayed on disk, anyone who stole the disk could decrypt future key shares too.
+    /// Delete the decryption key that came with the restored backup, now that the restore is complete.
+    ///
+    /// The key decrypts the copy of this node's key shares that peers store, and would also decrypt the copies made after future
+    /// resharings. Left on disk, it would give a thief those shares too.
     ForgetSecret,
-    /// Restart the node with the new cluster lock that a change has produced.
+    /// Restart the node with the new cluster lock that results from a cluster change, such as adding validators or replacing an operator.
     Switch,
     /// Archive the key shares, and stop the node permanently.
     Leave,
@@ -131,8 +137,10 @@ pub enum Waiting {
     /// Validators have been added to the cluster, and the nodes take turns to restart with the new cluster lock. This node restarts in the
     /// given slot.
     Turn(Slot),
-    /// The node restarts in this slot to turn its process sandbox off or back on. The sandbox blocks access to the key shares, so it must
-    /// be off while the node runs a key ceremony or recovers newer shares.
+    /// The node restarts in this slot to turn its sandbox off or back on.
+    ///
+    /// The sandbox keeps the networking code from reading the key shares. It must be off for a key ceremony, or to fetch newer shares from
+    /// peers after a restore from an outdated backup.
     Restart(Slot),
     /// The operator leaves the cluster after this epoch.
     Leaving(Epoch),

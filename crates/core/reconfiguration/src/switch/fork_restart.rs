@@ -7,8 +7,9 @@ use qbft::PeerIndex;
 
 use super::{MAX_TURNS_LEFT_TO_BLOCKS, own_slot, restart_meets_proposal};
 
-/// A node must adopt a new fork schedule this many epochs before the change takes effect, because proposer preferences are signed an epoch
-/// ahead.
+/// How many epochs before a change to the fork schedule takes effect a node must restart to load it.
+///
+/// One epoch would be too late, because the node already needs the new schedule then, to sign proposer preferences for the following epoch.
 const LEAD_EPOCHS: u64 = 2;
 
 /// A pending restart to adopt a new fork schedule. The nodes take turns to restart, since operators often update their beacon nodes at the
@@ -22,8 +23,8 @@ pub struct ForkRestart<'a> {
 }
 
 impl<'a> ForkRestart<'a> {
-    /// Creates a pending restart for a node that runs with the fork schedule `followed`, while its beacon nodes report the schedule
-    /// `reported`.
+    /// Plans the restart that a node needs in order to load a changed fork schedule. `followed` is the schedule that it runs with now, and
+    /// `reported` is the new one from its beacon nodes.
     pub fn new(me: PeerIndex, nodes: usize, followed: &'a Spec, reported: &'a Spec) -> ForkRestart<'a> {
         ForkRestart { me, nodes, followed, reported, left_to_blocks: 0 }
     }

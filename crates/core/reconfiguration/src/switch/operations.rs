@@ -6,56 +6,62 @@
 
 use eth::Epoch;
 
-/// The inputs for a switch to the next cluster lock. [`Plan::operations`] derives the file operations from them.
+/// The inputs for replacing a node's cluster lock with the new one from a cluster change. [`Plan::operations`] derives the file operations
+/// from them.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Whether an earlier attempt to switch to the new cluster lock was interrupted after recording its start on disk
     /// ([`Operation::MarkSwitching`]).
     pub has_begun: bool,
-    /// Whether the lock to switch to was recovered from a backup, or from an encrypted copy stored by a peer.
+    /// Whether the new cluster lock came from recovering lost key shares, either from a backup or from an encrypted copy of the shares that
+    /// a peer stored.
     pub is_recovered: bool,
     /// The last epoch in which the old key shares may sign. `None` if the new cluster lock only adds validators, so that those shares stay
     /// valid.
     pub last_epoch: Option<Epoch>,
-    /// Whether there is proof that the cluster has already replaced this node's current key shares. If so, a pending cluster lock that only
-    /// adds validators is obsolete, because it still relies on those shares.
+    /// Whether there is proof that a resharing has already replaced this node's current key shares.
+    ///
+    /// If so, and the new cluster lock only adds validators, that lock still uses the replaced shares. It is then archived instead of
+    /// installed, unless the switch to it has already begun.
     pub have_shares_ended: bool,
-    /// Whether this node's voluntary exits that still lack enough partial signatures stay pending under the new cluster lock. The node
-    /// signs them again with its new key shares beforehand, so that they can. See [`carries_exits`](super::carries_exits).
+    /// Whether to keep this node's pending voluntary exits, which too few operators have signed so far, under the new cluster lock. The
+    /// node signs them again with its new key shares before it switches locks. See [`carries_exits`](super::carries_exits).
     pub carries_exits: bool,
 }
 
-/// One step of the switch to the next cluster lock: a durable change to the node's data directory.
+/// One step in replacing a node's cluster lock with a new one. Each step is a durable change to the node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Move the next lock's directory to the archive. The node does not switch to it.
+    /// Move the new cluster lock's directory to the archive instead of installing it. That lock is obsolete: it relies on key shares that
+    /// another cluster change has replaced.
     ArchiveNextLock,
-    /// Decide which voluntary exits stay pending under the new cluster lock. An exit is *pending* if this node has signed it, but too few
-    /// other operators have.
+    /// Decide which pending voluntary exits to keep under the new cluster lock. An exit is *pending* if this node has signed it, but too
+    /// few other operators have.
     ///
-    /// The node normally signs each one again with its new key shares beforehand. Keep that signature if the exit is still pending. If the
-    /// new lock lowers the threshold (`are_carried` is false), keep none: the operator never agreed that fewer operators could complete
-    /// these exits.
+    /// By this step, the node has normally signed each one again with its new key shares. If `are_carried` is true, keep the new signatures
+    /// of the exits that are still pending. Otherwise keep none.
     SelectExits {
-        /// Whether to keep the voluntary exits that still lack enough partial signatures. False if the new cluster lock has a lower
-        /// threshold. The operator signed those exits under the old threshold, and did not agree that fewer operators could complete them.
+        /// Whether voluntary exits that still lack enough partial signatures are kept under the new cluster lock. False if that lock has a
+        /// lower threshold. The operator signed those exits under the old threshold, and did not agree that fewer operators could complete
+        /// them.
         are_carried: bool,
     },
     /// Record on disk that the node has begun to switch to the next cluster lock. After a crash, it must finish the switch before it runs.
     MarkSwitching,
     /// Copy the old lock to the archive of previous locks.
     ArchiveLock,
-    /// Mark the node as restored from a backup. Another machine may have signed with the recovered key shares, so the slashing ledger may
-    /// be incomplete.
+    /// Mark the node as restored, because its key shares were recovered from a backup or a peer. Another machine may have signed with them.
+    /// So before the node signs, it runs the doppelganger check, and asks its peers whether the slashing DB is missing signatures.
     MarkRestored,
     /// Record in `lock-ends.json` that the new cluster lock has replaced the old one. That file lists the locks that the node has run, each
     /// with the operators' signed statements that it was replaced.
     StoreReplacementProofs {
-        /// Whether this node also signs and stores its own statement that the new cluster lock replaced the old one. False if the node got
-        /// the new lock by restoring lost key shares, because it may have missed other locks in between.
+        /// Whether this node also signs and stores a report that the new cluster lock directly replaced the old one.
+        ///
+        /// False if the node recovered the new lock from a backup or a peer, because there may have been other locks in between.
         add_own_report: bool,
     },
-    /// Move the new keystores into the node's keystore directory.
+    /// Move the keystores of the new key shares from the new cluster lock's staging directory into the node's keystore directory.
     BringKeystores,
     /// Move the keystores that the new cluster lock does not use to the archive.
     ArchiveKeystores,

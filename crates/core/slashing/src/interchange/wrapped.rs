@@ -28,7 +28,8 @@ struct KeymanagerResponse<'a> {
     metadata: Option<IgnoredAny>,
 }
 
-/// Returns the JSON of the interchange file. `file` may be that JSON itself, a quoted copy, or a keymanager response that contains it.
+/// Returns the JSON of the interchange file. `file` may be that JSON itself, the same text quoted as a JSON string, or a keymanager API
+/// response that contains it.
 pub(super) fn unwrap(file: &[u8]) -> Result<Cow<'_, str>, Error> {
     let text = cluster::text::decode(file).map_err(|error| Error::Malformed(error.to_string()))?;
     let json = match text {

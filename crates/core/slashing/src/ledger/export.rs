@@ -1,4 +1,4 @@
-//! Exports the ledger's histories as an interchange file.
+//! Exports each validator's signing history from the slashing protection database as an EIP-3076 interchange file.
 
 use std::ops::Bound;
 

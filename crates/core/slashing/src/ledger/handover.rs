@@ -1,5 +1,7 @@
-//! The *handover* is the last epoch in which a ledger's key shares may sign. After that epoch, new shares take over. To *promise* the
-//! handover, the ledger stores the epoch and refuses all later blocks and attestations.
+//! Sets the last epoch in which the slashing DB lets the current key shares sign. After that epoch, new shares take over, which is called
+//! the *handover*.
+//!
+//! A node *promises* the handover by storing that epoch. Its slashing DB then refuses all later blocks and attestations.
 
 use eth::Epoch;
 
@@ -7,7 +9,8 @@ use crate::history::{History, check_in_range};
 use crate::{Batch, Error, Handover, HandoverChange, Ledger, Store, Watermark};
 
 impl<S: Store> Ledger<S> {
-    /// Returns the last epoch in which this ledger permits signing, if one is set. New key shares take over after it.
+    /// Returns the last epoch in which the slashing DB lets the current key shares sign, before new shares take over. Returns `None` if no
+    /// such limit is set.
     pub fn handover(&self) -> Option<Handover> {
         self.handover
     }
@@ -46,9 +49,10 @@ impl<S: Store> Ledger<S> {
     }
 
     /// Makes the slashing DB refuse all blocks and attestations after `handover.last_epoch`. Call this once it is certain that new key
-    /// shares take over in the next epoch. If an earlier limit is already stored, it stays in force.
+    /// shares take over in the next epoch. If a limit with a lower epoch is already stored, that limit stays in force.
     ///
-    /// Unlike [`promise_handover`](Ledger::promise_handover), this succeeds even if messages have already been permitted for later epochs.
+    /// This succeeds even if messages have already been permitted for later epochs. [`promise_handover`](Ledger::promise_handover) sets the
+    /// same limit, but declines in that case.
     ///
     /// # Errors
     ///

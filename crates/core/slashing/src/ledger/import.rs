@@ -38,9 +38,10 @@ pub struct Imported {
 pub struct Conflict {
     /// The public key of the validator that the record belongs to.
     pub key: GroupKey,
-    /// The imported record that caused the conflict.
+    /// The imported attestation or block. It is slashable together with one that was already in the slashing DB, or with another imported
+    /// one.
     pub record: Record,
-    /// The slashing condition that the record breaks.
+    /// The slashing condition that the imported `record` breaks.
     pub why: Rejection,
 }
 
@@ -131,8 +132,8 @@ impl Merge {
         }
     }
 
-    /// Compares each imported record with the history and with the records imported before it. Adds slashable records to `self.conflicts`.
-    /// Pruned records are not compared.
+    /// Compares each imported record with the validator's signing history and with the records imported before it. Adds slashable records
+    /// to `self.conflicts`. The history keeps only its newest records, so conflicts with older ones are not detected.
     fn note_conflicts(&mut self, records: &[Record]) {
         let mut seen = self.history.clone();
         for record in records.iter().filter(|record| !self.history.holds(record)) {
@@ -151,10 +152,10 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Blocks re-signing of each message in our own history that conflicts with one of the imported `records`.
+    /// Finds the messages in this node's history that conflict with one of the imported `records`, and forbids signing them again.
     ///
-    /// The ledger normally allows a recorded message to be signed again. But a message can be recorded without ever having been signed. If
-    /// it conflicts with an imported one, signing it now could get the validator slashed.
+    /// The slashing DB normally allows a recorded message to be repeated. But a recorded message may never have been signed. If it
+    /// conflicts with an imported one, signing it now could get the validator slashed.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
@@ -171,7 +172,7 @@ impl Merge {
         }
     }
 
-    /// Whether `record` is new to the history and conflicts with an existing record.
+    /// Whether the imported attestation or block is not yet in the validator's signing history, and conflicts with one that is.
     fn is_new_and_conflicting(&self, record: &Record) -> bool {
         !self.history.holds(record) && self.history.conflict(record).is_some()
     }

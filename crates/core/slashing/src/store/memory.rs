@@ -70,7 +70,7 @@ impl MemoryStore {
         self
     }
 
-    /// Returns how many batches were written and not synced.
+    /// Returns how many writes to the store (one per `Batch`) have not been synced to the simulated disk.
     pub fn unsynced(&self) -> usize {
         self.unsynced.len()
     }

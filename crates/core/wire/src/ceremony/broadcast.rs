@@ -11,8 +11,11 @@ use crate::charon::{any, shortened};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The number of the protobuf field that holds a broadcast's content in the request that asks a peer to sign it. Once all peers have
-/// signed, the content is sent again, in field `IN_MESSAGE` of the final message.
+/// The protobuf field numbers that carry the content of a key ceremony broadcast. A broadcast has two steps, so that all peers are sure to
+/// get the same content:
+///
+/// 1. The sender asks each peer to sign the content, which goes in field `IN_REQUEST`.
+/// 2. It sends the content again with the collected signatures, this time in field `IN_MESSAGE`.
 const IN_REQUEST: u32 = 3;
 const IN_MESSAGE: u32 = 2;
 /// The maximum number of operators' signatures that are read from a received broadcast. Any further ones are ignored. No key ceremony has
@@ -29,7 +32,8 @@ pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
     envelope(topic, 2, signature)
 }
 
-/// Encodes the final message of a broadcast: its content, and every operator's signature over that content.
+/// Encodes the final message of a key ceremony broadcast: its content, and every operator's signature over that content. The sender has
+/// collected the signatures beforehand, to prove that everyone received the same content.
 pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     let EndorsedAnnouncement { announcement, signatures } = announcement;
     let mut out = envelope(announcement.content.topic(), IN_MESSAGE, &announcement.wire);

@@ -29,7 +29,7 @@ pub enum Channel {
     Responses = 7,
     /// The shares that a dealer publishes after members have complained about them.
     Justifications = 8,
-    /// The public key of a peer's key share for one validator.
+    /// Carries the public key of the sender's new key share for one validator.
     ShareKeys = 9,
 }
 
@@ -53,7 +53,8 @@ impl Channel {
         self as u8
     }
 
-    /// Returns the channel with this discriminant, as stored in a ceremony's journal. Returns `None` for an unknown number.
+    /// Returns the kind of key ceremony message that has this discriminant, or `None` if there is none. The ceremony's crash recovery
+    /// journal stores each message's kind as this number.
     pub fn from_number(number: u8) -> Option<Channel> {
         Channel::ALL.into_iter().find(|channel| channel.number() == number)
     }

@@ -128,8 +128,8 @@ impl Codec {
         (0..).zip(&self.participants).find(|(_, other)| **other == peer).map(|(position, _)| position)
     }
 
-    /// Builds the validator, sender and recipient fields for an outgoing FROST entry. If `to` is `None`, the entry is addressed to
-    /// everyone.
+    /// Builds the validator, sender and recipient fields of one validator's entry in an outgoing FROST DKG message. If `to` is `None`, the
+    /// entry is addressed to everyone.
     pub(super) fn parties(&self, validator: u32, to: Option<PeerIndex>) -> proto::FrostParties {
         proto::FrostParties { validator, source: share_number(self.me), target: to.map_or(0, share_number) }
     }
@@ -151,9 +151,10 @@ impl Codec {
     }
 }
 
-/// Returns the number that identifies an operator's key share in ceremony messages: its operator index plus one. After operators are
-/// removed, the resulting cluster lock renumbers the shares without gaps, so its share index may differ from this number
-/// (docs/protocol/wire.md 1.1, 6.8).
+/// Returns the number that identifies an operator's key share in key ceremony messages: its operator index plus one.
+///
+/// A ceremony that removes operators leaves gaps in these numbers, such as 1, 2, 4. The resulting cluster lock numbers the same shares 1,
+/// 2, 3, so its share index may differ from this number (docs/protocol/wire.md 1.1, 6.8).
 pub(super) fn share_number(peer: PeerIndex) -> u32 {
     u32::from(peer.0) + 1
 }
@@ -175,7 +176,8 @@ fn write_entries(entries: impl Iterator<Item = impl prost::Message>) -> Vec<u8> 
     out
 }
 
-/// Iterates over the encoded entries of a message. The entry count and each entry's size are checked before decoding.
+/// Iterates over the repeated protobuf field 1 of a key ceremony message, without decoding the entries. Rejects a message with more than
+/// `MAX_ENTRIES` fields, and an entry larger than `MAX_ENTRY` bytes.
 pub(super) fn entries(message: &[u8]) -> Result<impl Iterator<Item = Result<&[u8], Reject>>, Reject> {
     if Fields::of(message).count() > MAX_ENTRIES {
         return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });

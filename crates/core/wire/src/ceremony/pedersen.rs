@@ -44,7 +44,8 @@ impl Codec {
         Ok(PedersenKeys { key: sized(only(message, 2)?, "key")?, shares: shares.collect::<Result<_, _>>()? })
     }
 
-    /// Encodes a Pedersen message, and returns it with the channel to send it on.
+    /// Encodes a message of the Pedersen DKG. Also returns its `Channel`, the message type that determines which libp2p protocol it is sent
+    /// on.
     pub(super) fn write_step(&self, message: &PedersenMessage) -> (Channel, Vec<u8>) {
         match message {
             PedersenMessage::Deals(deals) => (Channel::Deals, write_deals(deals)),

@@ -16,7 +16,7 @@ pub struct SyncReport {
     /// The sender's signature over the definition hash, made with its node key.
     #[prost(bytes = "vec", tag = "2")]
     pub hash_signature: Vec<u8>,
-    /// Whether the sender is done and about to leave.
+    /// Whether the sender has finished the key ceremony and is about to disconnect.
     #[prost(bool, tag = "3")]
     pub shutdown: bool,
     /// The sender's protocol version.
@@ -42,7 +42,8 @@ pub struct SyncResponse {
     pub error: String,
 }
 
-/// The validator, sender and recipient of one entry in a FROST message. Shares are numbered from 1; a target of 0 means everyone.
+/// The validator, sender (`source`) and recipient (`target`) of one entry in a FROST DKG message. Sender and recipient are given as their
+/// operator index plus one. A `target` of 0 means everyone.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct FrostParties {
     #[prost(uint32, tag = "1")]
@@ -79,7 +80,8 @@ pub(super) struct FrostShare {
     pub(super) secret: Vec<u8>,
 }
 
-/// One validator's group key and the sender's public key share, as computed by the sender.
+/// An operator's result of the FROST DKG for one validator: the validator's public key (`group`), and the public key of that operator's key
+/// share (`share`).
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FrostKeys {
     #[prost(message, optional, tag = "1")]
@@ -99,13 +101,16 @@ pub(super) struct NodeSignature {
     pub(super) peer_index: u32,
 }
 
-/// Announces the last epoch in which an operator's old key shares may have signed. Only Phalanx nodes send this message.
+/// In a resharing, an operator's report of how far it has signed with the key shares being replaced. `epoch` is an upper bound: those
+/// shares have signed nothing later so far. Only Phalanx nodes send this message.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SignedUpTo {
     #[prost(uint64, tag = "1")]
     pub(super) epoch: u64,
-    /// A session ID that binds the message to this key ceremony, because it is derived from the operators' ephemeral keys. Each validator's
-    /// key generation has its own session ID, and this message uses the first validator's.
+    /// A hash of the session ID and the sender's operator index, which ties this message to one key ceremony and one sender. The session ID
+    /// is derived from the operators' ephemeral keys.
+    ///
+    /// A ceremony has one session ID per validator. This message applies to all validators, and uses the first one's ID.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) session: Vec<u8>,
 }
@@ -120,7 +125,7 @@ pub(super) struct PedersenDeals {
     pub(super) deals: Vec<PedersenDeal>,
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub(super) commitment: Vec<Vec<u8>>,
-    /// The session id, derived from the operators' ephemeral ceremony keys and the validator's number.
+    /// The session ID, a hash of the operators' ephemeral keys and the validator's position among the key ceremony's validators.
     #[prost(bytes = "vec", tag = "4")]
     pub(super) session: Vec<u8>,
     /// The dealer's signature, made with its ephemeral ceremony key.
@@ -137,7 +142,7 @@ pub(super) struct PedersenDeal {
     pub(super) sealed: Vec<u8>,
 }
 
-/// A member's report of whether each share that the dealers sent it is valid.
+/// In the Pedersen DKG, an operator's report of whether each secret share that it received is valid. `member` is the reporting operator.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenResponses {
     #[prost(uint32, tag = "1")]

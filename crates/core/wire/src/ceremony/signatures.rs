@@ -21,10 +21,10 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The `slot` value that marks partial signatures over deposits of the smallest amount. The next larger amount uses `DEPOSITS + 1`, and so
-/// on.
+/// The `slot` value that marks partial signatures over deposit messages. `DEPOSITS` is for the smallest of the cluster's deposit amounts,
+/// `DEPOSITS + 1` for the next larger one, and so on.
 ///
-/// A key ceremony sends its partial signatures in the same message type as a duty does. It has no real slot, so it uses that field to say
+/// A key ceremony sends its partial signatures in the same message type as a duty does. It has no real slot, so it reuses that field to say
 /// what was signed.
 const DEPOSITS: u64 = 200;
 

@@ -11,7 +11,8 @@ const MESSAGES: usize = 8192;
 const VALUES: usize = 64;
 /// The maximum total size of the cached values, in bytes.
 const VALUE_BYTES: usize = 64 << 20;
-/// A value of at least this many bytes is cached only until the end of its slot.
+/// A consensus value of at least this many bytes, such as a block, is dropped from the cache shortly before the next slot begins, to free
+/// memory.
 const LARGE_VALUE: usize = 64 << 10;
 
 #[derive(Default)]

@@ -78,7 +78,8 @@ pub(crate) fn envelope<'a>(
     out
 }
 
-/// Returns the deterministic protobuf encoding of a duty.
+/// Returns the deterministic protobuf encoding of a duty, given as its slot and its type number. The tests use this to compare the encoding
+/// with test vectors.
 pub fn duty_encoding(slot: u64, kind: i32) -> Vec<u8> {
     proto::Duty { slot, r#type: kind }.encode_to_vec()
 }
@@ -89,9 +90,10 @@ fn hash_field(hash: Option<Hash>) -> Vec<u8> {
 }
 
 impl Codec {
-    /// Decodes and verifies a received message, its justification and its values.
+    /// Decodes and verifies a received QBFT message, the earlier messages that justify it, and the proposed values that they refer to. Any
+    /// peer may deliver the message; only the signer matters.
     ///
-    /// The engine checks whether the duty is one of ours and still open. Any peer may deliver the message; only the signer matters.
+    /// This does not check that the cluster has this duty, or that the duty is still open. The duty engine does that.
     ///
     /// # Errors
     /// The first problem found. The caller should drop the message.

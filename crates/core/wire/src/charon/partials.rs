@@ -25,7 +25,8 @@ pub struct DecodedPartials {
     pub refused: Vec<(String, Reject)>,
 }
 
-/// The maximum number of invalid entries that are reported per set. More would only repeat the same error.
+/// The maximum number of invalid entries that are reported for one received set of partial signatures, which has an entry per validator.
+/// More would only repeat the same error.
 const MAX_REFUSED: usize = 16;
 
 impl DecodedPartials {
@@ -48,8 +49,8 @@ impl DecodedPartials {
 }
 
 impl Codec {
-    /// Encodes this node's partial signatures. A set has one entry per validator, so a validator in several sync
-    /// subcommittees needs several sets (docs/protocol/wire.md 5.4).
+    /// Encodes this node's partial signatures for one duty as one message. A `PartialSet` holds at most one signature per validator, so a
+    /// validator in several sync subcommittees needs several messages (docs/protocol/wire.md 5.4).
     pub fn encode_partials(&self, set: &PartialSet) -> Vec<u8> {
         let mut entries = Vec::new();
         for (key, partial) in &set.partials {
@@ -63,10 +64,10 @@ impl Codec {
         write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
     }
 
-    /// Decodes a set of partial signatures that the peer `from` sent in Charon's encoding.
+    /// Decodes a set of partial signatures that the peer `from` sent in the encoding of Charon, Obol's distributed validator client.
     ///
-    /// Rejects block signatures that carry only the block's root instead of the whole block. The decoder understands that form because the
-    /// node's own duty traces use it, but Charon's protocol does not allow it.
+    /// Rejects block signatures that carry only the block's root instead of the whole block. Charon's protocol does not allow that form.
+    /// The decoder understands it only because the node uses it when it records duties for later replay.
     ///
     /// # Errors
     /// As for [`Codec::partial_set`].

@@ -37,8 +37,8 @@ pub struct PeerInfo {
     pub release: String,
     /// Whether the peer has a backup of all its key shares for its current lock. `None` if its software does not report this.
     pub has_backup: Option<bool>,
-    /// Whether the peer's slashing ledger has an expiry epoch for its key shares, after which they will not sign. A peer on Phalanx 0.4.0
-    /// never sets this.
+    /// Whether the peer has promised to stop signing with its current key shares, by storing an expiry epoch for them in its slashing DB. A
+    /// peer on Phalanx 0.4.0 never sets this.
     pub has_promised: bool,
     /// The hash of the new cluster lock that the peer has after a cluster change, but does not use yet. Empty if there is no such lock, and
     /// `None` if the peer's software does not report this.
@@ -184,7 +184,7 @@ impl PeerInfo {
 
 /// A parsed Charon protocol suite version, of the form `v<major>.<minor>[.<patch>][-label]`.
 pub(crate) struct SuiteVersion<'a> {
-    /// The major and minor version numbers.
+    /// The major and minor numbers of the Charon version, such as `(1, 11)` for `v1.11.0`.
     pub(crate) numbers: (u32, u32),
     label: Option<&'a str>,
 }

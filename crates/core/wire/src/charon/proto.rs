@@ -40,7 +40,8 @@ pub(crate) struct PeerInformation {
     /// add.
     #[prost(bool, optional, tag = "1000")]
     pub(crate) is_able: Option<bool>,
-    /// The sender's Phalanx release. It cannot go in `version`, which Charon reads as the protocol suite version.
+    /// The sender's Phalanx release, such as `0.2.0`. It cannot go in `version`, because peers that run Obol's Charon client read that
+    /// field as a Charon version, such as `v1.11`.
     #[prost(string, tag = "1001")]
     pub(crate) release: String,
     /// Whether the node has a backup of all its key shares for its current lock.
@@ -67,15 +68,15 @@ pub(crate) struct PeerInformation {
     /// order. Bits 16 to 20 mean "unknown" for the same components.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the sender accepts builder blocks, if it follows its peers on this because its operator has not set `builder-api`. `None` if
-    /// the operator has set it.
+    /// Whether the sender accepts builder blocks, for a sender whose operator has not set `builder-api`. Such a node accepts them only if
+    /// most operators have enabled them explicitly. `None` if the operator has set `builder-api`.
     ///
-    /// Such a node turns builders on only if most operators have enabled them explicitly. It always sends false in `builder_api_enabled`,
-    /// because peers on Phalanx 0.6.0 would count true there as an explicit choice.
+    /// This is separate from `builder_api_enabled`, which such a node always sets to false. Peers on Phalanx 0.6.0 would mistake true in
+    /// that field for the operator's own choice.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
-    /// The latest slot in which the sender failed to sign and whose cause its operator has since marked as fixed, with `phalanx status
-    /// --dismiss`. The receiver then clears its own record of that failure.
+    /// The slot of the sender's latest signing failure that its operator has marked as fixed, with `phalanx status --dismiss`. The
+    /// receiving node then stops warning its own operator about that failure.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
     /// Whether the sender can sign the next duty: 1 if it can, 2 if it is still waiting after startup and needs no action, and 3 if it

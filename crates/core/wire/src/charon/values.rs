@@ -18,7 +18,8 @@ use crate::reject::Reject;
 /// this many validators.
 pub(crate) const MAX_ENTRIES: usize = 16_384;
 
-/// A JSON value may be at most this many times as large as its SSZ encoding, plus `ROOM` bytes for field names.
+/// The size limit for a JSON consensus value from a peer is `MOST_JSON * ssz_size + ROOM` bytes, where `ssz_size` is the size of the same
+/// content in SSZ. `ROOM` allows for field names. Anything larger is rejected as padded.
 const MOST_JSON: usize = 8;
 const ROOM: usize = 4096;
 

@@ -4,7 +4,8 @@ use eth::{DecodeError, Fork};
 
 use crate::reject::Reject;
 
-/// The header that precedes an encoded block. On the wire it has the fork, the block's form, and the offset at which the block starts.
+/// The header that precedes an encoded block. On the wire it has the fork, a byte that gives the block's `BlockForm`, such as full or
+/// blinded, and the offset at which the block starts.
 pub(super) struct BlockHeader {
     pub(super) fork: Fork,
     pub(super) form: BlockForm,
@@ -15,14 +16,16 @@ pub(super) struct BlockHeader {
 pub(super) enum BlockForm {
     Full = 0,
     Blinded = 1,
-    /// A block from which a cluster node has removed the execution payload before proposing it to its peers. That node keeps the payload.
-    /// Used only between Phalanx nodes, never with Charon.
+    /// A block from which a cluster node has removed the execution payload and blobs, so that it is quick to send to the peers for
+    /// consensus. That node holds on to them in order to publish them. Used only between Phalanx nodes, never with Charon.
     Held = 2,
 }
 
-/// The error for an invalid `BlockHeader`, the wire prefix before an encoded block (not a beacon block header).
+/// The error for an invalid `BlockHeader`, the bytes that Charon's encoding puts before a block. This is unrelated to a beacon block
+/// header.
 ///
-/// Also the error for a block in a form that its message does not allow, such as a bare block root where the whole block is required.
+/// The same error is returned if the type of message does not allow the block's form, such as a bare block root where the whole block is
+/// required.
 pub(super) const BAD_BLOCK_HEADER: Reject = Reject::Malformed("block header");
 
 /// The size, in bytes, of the wire prefix before an encoded block: 8 for the fork, 1 for the `BlockForm` and 4 for the block's offset. The
@@ -57,7 +60,8 @@ pub(super) fn encode_aggregate(fork: Fork, ssz: &[u8]) -> Vec<u8> {
     [&fork.number().to_le_bytes()[..], &AGGREGATE_HEADER.to_le_bytes(), ssz].concat()
 }
 
-/// Checks and strips the fork header of an attestation or aggregate, and returns the SSZ bytes.
+/// Checks and strips the 12-byte header (the fork number and an offset) before an aggregate, and returns the SSZ bytes. Payload
+/// attestations have the same header, and use this function too.
 pub(super) fn aggregate(bytes: &[u8]) -> Result<&[u8], Reject> {
     let header = bytes.split_first_chunk::<8>().and_then(|(version, rest)| {
         let (offset, ssz) = rest.split_first_chunk::<4>()?;
@@ -69,7 +73,8 @@ pub(super) fn aggregate(bytes: &[u8]) -> Result<&[u8], Reject> {
     }
 }
 
-/// Converts the fork number of an attestation or aggregate to a supported `Fork`. All supported forks encode these in the same way.
+/// Converts the fork number in the header of an attestation or aggregate (5 is Electra, 6 is Fulu, and so on) to a `Fork`. Fails if the
+/// fork is not supported. Attestations and aggregates are serialised in the same way in all supported forks.
 pub(super) fn fork_of_aggregate(number: u64) -> Result<Fork, Reject> {
     Ok(fork(number)?.with_aggregates().map_err(DecodeError::from)?)
 }

@@ -11,11 +11,12 @@ use crate::reject::Reject;
 /// only if two different consensus clients and two different execution clients agree on them.
 const TWO_CLIENTS: u8 = 1;
 
-/// The flag for a beacon node that is missing the latest blocks. If its checkpoints differ, that does not indicate a chain split.
+/// The flag for a beacon node that is missing the latest blocks. Lag alone can make its source and target checkpoints differ from those of
+/// other beacon nodes, so a difference does not indicate a chain split.
 const IS_TRAILING: u8 = 1;
 
-/// The maximum number of distinct source and target checkpoint pairs in an encoded `BeaconReport`: one per beacon node, plus the pair that
-/// won the vote among the sender's beacon nodes.
+/// The maximum number of distinct source and target checkpoint pairs in a node's report on its beacon nodes. There is one per beacon node,
+/// plus the pair that the node has accepted after comparing its beacon nodes.
 const MOST_CHECKPOINTS: usize = BeaconReport::MOST_ENDPOINTS + 1;
 
 pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
@@ -47,8 +48,8 @@ pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
     }
 }
 
-/// Decodes a peer's report on its beacon nodes. For forward compatibility, unknown flags are ignored. A beacon node's unknown priority
-/// reads as `Role::Spare`, and an unknown health state reads as `Condition::Unreliable`.
+/// Decodes a peer's report on its beacon nodes. For forward compatibility, unknown bits in the flag bytes are ignored. An unknown beacon
+/// node role reads as `Role::Spare`, the lowest priority, and an unknown health state reads as `Condition::Unreliable`.
 pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
     let [flags, quorum] = reader.array()?;
     let head_slot = reader.optional()?.map(Slot);

@@ -17,7 +17,8 @@ use crate::reject::Reject;
 /// lock would not work, because nodes have different locks while validators are being added.
 const SHORT_ID: usize = 6;
 
-/// The length of a validator's whole public key, in bytes. The whole key identifies a validator when its `SHORT_ID` prefix is not enough.
+/// The length of a validator's whole public key, in bytes. The whole key is sent if its first `SHORT_ID` bytes do not identify exactly that
+/// validator among the cluster's validators.
 const FULL_ID: usize = 48;
 
 impl Codec {

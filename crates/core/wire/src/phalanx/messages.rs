@@ -31,7 +31,8 @@ const HAS_ECHO: u8 = 2;
 const HAS_SLOW_LINES: u8 = 4;
 const IS_LEAVING: u8 = 8;
 
-/// Encodes a signed consensus message with its justification. If `sends_value` is set, appends the value that the message itself refers to.
+/// Encodes a signed consensus message with its justification. The message names the proposed value, such as a block, only by its hash. If
+/// `sends_value` is set, that value is appended in full. Other values that the justification names are not.
 pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
     let ConsensusMessage { message, values, .. } = vote;
     let mut out = vec![VOTE];

@@ -11,19 +11,23 @@ pub(super) struct Instance {
     /// When the process started, in nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) began_ns: i64,
-    /// A 16-byte nonce that is unique to the process.
+    /// A 16-byte value that is unique to one run of the node. It lets peers tell apart two processes that run with the same node identity.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) nonce: Vec<u8>,
 }
 
-/// The periodic request with which a node detects an outdated slashing database or a duplicate of itself. It identifies the sending
-/// process, and may request watermarks: the highest epochs and slot that the peer has seen the sender sign.
+/// The periodic request with which a node asks a peer whether a second process is running with the node's identity.
+///
+/// To detect an outdated slashing database, it may also request watermarks: the highest epochs and slot that the peer has seen the node
+/// sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// The timestamp (`at_ns`) of the queried peer's last reply, echoed back. Only a process that received that reply can know it, so it
-    /// proves that the sender was running at that time. This helps the peer to detect two copies of one node running at once.
+    /// The timestamp (`at_ns`) copied from the last reply that the sender received from this query's recipient. It proves that the sending
+    /// process was running at that time.
+    ///
+    /// The recipient uses it to detect a node that was started twice: two processes then prove overlapping running times.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
     /// Whether the reply should list the highest attestation epochs and block slot that the peer has seen the querying node sign, for each
@@ -36,7 +40,7 @@ pub(super) struct WatermarkQuery {
 /// also lists the highest epochs and slot that the peer has seen that node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkReply {
-    /// The time of the reply, in nanoseconds since genesis.
+    /// When the peer sent this reply to a `WatermarkQuery`, in nanoseconds since genesis by that peer's clock.
     #[prost(sint64, tag = "1")]
     pub(super) at_ns: i64,
     /// Whether the `marks` field is filled in, which it is only if the query set `wants_watermarks`. If this is true and `marks` is empty,
@@ -45,23 +49,25 @@ pub(super) struct WatermarkReply {
     pub(super) has_marks: bool,
     #[prost(message, repeated, tag = "3")]
     pub(super) marks: Vec<Mark>,
-    /// Another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
+    /// A second process that the replying peer sees running with the same identity as the node that sent the `WatermarkQuery`, if any. If
+    /// there are several, this is the oldest.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
     /// When the replying peer began its uninterrupted record of the attestations and blocks that other nodes sign, in nanoseconds since
     /// genesis. Earlier releases omit it.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
-    /// Since when the replying peer has received the querying node's messages without a gap, in nanoseconds since genesis. Earlier releases
-    /// omit it.
+    /// When the replying peer's uninterrupted contact with the querying node began, in nanoseconds since genesis. The peer may have missed
+    /// signatures that the node sent before then. Earlier releases omit it.
     #[prost(sint64, optional, tag = "6")]
     pub(super) linked_since_ns: Option<i64>,
 }
 
-/// One validator's watermark: the highest attestation epochs and block slot that the peer has seen the requesting node sign.
+/// One validator's entry in a `WatermarkReply`: the highest attestation epochs and block slot that the reply's sender has seen its
+/// recipient sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
-    /// The public key of the validator that these epochs and this slot belong to. This is the validator's own key, not that of a key share.
+    /// The validator's public key (not the public key of a key share).
     #[prost(bytes = "vec", tag = "1")]
     pub(super) key: Vec<u8>,
     #[prost(message, optional, tag = "2")]

@@ -5,7 +5,8 @@ use prost::encoding::{decode_varint, encode_varint};
 
 use crate::reject::Reject;
 
-/// The maximum number of bytes that a later protocol version may append to a status or a beacon node report.
+/// The maximum number of unknown trailing bytes that are skipped in a peer's heartbeat (`PeerStatus`) or in its report on its beacon nodes.
+/// This leaves room for later protocol versions to add fields.
 const EXTENSION: usize = 4096;
 
 /// A cursor that reads the fields of a message in Phalanx's own binary encoding (docs/protocol/fast-wire.md), in order and without copying.

@@ -7,7 +7,7 @@ use crate::reject::Reject;
 /// The SSZ size of one signed registration, in bytes.
 pub const BYTES: usize = 180;
 
-/// The maximum number of registrations in one message.
+/// The maximum number of signed builder registrations in one message between nodes.
 pub const MAX_COUNT: usize = 1_000;
 
 /// The maximum size of a registrations message, in bytes.

@@ -1,7 +1,8 @@
-//! Splits signed messages so that a bundle of several validators' partial signatures stays small (docs/protocol/fast-wire.md).
+//! Splits each signed message into a shared part and a per-validator part (docs/protocol/fast-wire.md). This saves space when a node sends
+//! many validators' partial signatures together.
 //!
-//! The part that validators have in common, such as attestation data, is the *object*, and is sent once. Each validator's *entry* holds the
-//! rest, such as its index.
+//! The shared part, such as attestation data, is called the *object*, and is sent once. Each validator's *entry* holds the rest, such as
+//! its index.
 
 use std::sync::Arc;
 
@@ -148,7 +149,8 @@ pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Joi
     })
 }
 
-/// Rejects committee and subcommittee indices that are out of range, as the decoder for Charon's encoding does.
+/// Rejects a signed message whose committee or sync subcommittee index is out of range. The same limits apply to messages that arrive in
+/// the node's other wire format, that of Obol's Charon client.
 pub(super) fn check(preset: Preset, signed: &Signed) -> Result<(), Reject> {
     let subcommittee = match signed {
         Signed::Attestation { committee, .. } if committee.0 >= preset.committees_per_slot() => {

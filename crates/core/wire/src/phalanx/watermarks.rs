@@ -1,5 +1,5 @@
-//! Encodes and decodes the messages of the rollback check, in which a node learns from its peers what it has signed
-//! (docs/protocol/rollback-check.md).
+//! Encodes and decodes the messages of the rollback check (docs/protocol/rollback-check.md). A node asks its peers which signatures they
+//! have seen from it, to detect that its slashing protection database is outdated.
 
 use cluster::GroupKey;
 use duty::{AttestationEpochs, InstanceId, Time, Watermark, WatermarkQuery, WatermarkReply, Watermarks};
@@ -14,8 +14,11 @@ use crate::reject::Reject;
 /// The protobuf field number of `WatermarkReply::marks`, which lists the highest epochs and slot seen for each validator.
 const MARKS: u32 = 3;
 
-/// Encodes the periodic query with which this node detects an outdated slashing protection database or a second process with its keys. If
-/// `wants_watermarks` is set, the query requests the highest epochs and slot that the peer has seen this node sign.
+/// Encodes the query that this node periodically sends to each peer. The query always identifies this process, so that the peer can report
+/// a second process with the same keys.
+///
+/// If `wants_watermarks` is set, it also requests the highest epochs and slot that the peer has seen this node sign. These reveal an
+/// outdated slashing protection database.
 pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
     let query = proto::WatermarkQuery {
         instance: Some(encode_instance(query.instance)),

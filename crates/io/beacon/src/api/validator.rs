@@ -23,7 +23,8 @@ pub struct Validator {
     pub details: Details,
 }
 
-/// The validator fields that no duty depends on. A missing or malformed field is `None`, and so is an epoch that is not scheduled yet.
+/// The fields of a validator's state entry that no duty depends on, such as its withdrawal credentials and exit epoch. A missing or
+/// malformed field is `None`, and so is an epoch that is still `FAR_FUTURE_EPOCH`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     /// The withdrawal credentials, which determine where the stake is withdrawn to.

@@ -12,7 +12,8 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// The number of recently produced blocks whose builders are remembered. Each endpoint may produce its own block for a slot.
+/// The number of recently produced blocks whose builder's URL is kept, so that it can be submitted with the signed block. There may be
+/// several blocks per slot, one from each endpoint.
 const KEPT_BUILDERS: usize = 128;
 
 /// An unsigned block from a beacon node, with the rewards that it is expected to pay.

@@ -36,8 +36,8 @@ impl Limits {
     pub const ERROR: usize = 64 << 10;
     /// The maximum size of one server-sent event, in bytes.
     pub(crate) const EVENT: usize = 256 << 10;
-    /// The limit for one event on a stream that includes attester slashings. Each of a slashing's two attestations may list all 131,072
-    /// attesters of a slot.
+    /// The maximum size of one event on a stream that includes attester slashings, in bytes. Each of a slashing's two attestations may list
+    /// all 131,072 attesters of a slot.
     pub(crate) const SLASHING_EVENT: usize = 4 << 20;
 }
 
@@ -67,7 +67,8 @@ pub(crate) struct Call {
     pub(crate) hedge_delay: Option<Duration>,
     /// Whether status 503 only means that the requested data is not available yet.
     pub(crate) may_be_early: bool,
-    /// Whether to discard the response of an endpoint that is not synced, because it is worse than no response.
+    /// Whether to discard responses from endpoints that are not synced. Set for requests where stale data is worse than none, such as the
+    /// head root that validators sign.
     pub(crate) needs_sync: bool,
     /// Whether to prefer endpoints that have this node's current head block.
     pub(crate) needs_head: bool,
@@ -81,7 +82,7 @@ pub(crate) enum PlainerForm {
     OlderPath(String),
     /// Requests JSON instead of SSZ. An SSZ response depends on headers, which some gateways drop.
     JsonResponse,
-    /// The path for a full block, for endpoints that do not serve blinded blocks.
+    /// The URL path for requesting the full block, for endpoints that do not serve blinded blocks.
     FullBlock(String),
 }
 
@@ -90,11 +91,11 @@ pub(crate) enum PlainerForm {
 const RATE_LIMITS_PER_FALLBACK: u32 = 3;
 
 impl PlainerForm {
-    /// Whether to retry a request in its other form after it failed with `problem`. A request has two forms: the usual one, and this
-    /// fallback, such as an older path or JSON instead of SSZ.
+    /// Whether switching between a request's usual form and its fallback form might avoid `problem`. `self` is the fallback form, such as
+    /// an older API path or JSON instead of SSZ. `was_plainer` is true if the failed request used the fallback form.
     ///
-    /// `was_plainer` is true if the fallback was the one that failed. `rate_limits` counts the rate-limited requests in a row, including
-    /// this one.
+    /// `rate_limits` is the number of consecutive rate-limit errors, including this one. Only every `RATE_LIMITS_PER_FALLBACK`th such error
+    /// makes a request for a blinded block switch to the full block.
     pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool, rate_limits: u32) -> bool {
         match self {
             // A missing full block means an empty slot. Retrying would hide that behind the blinded route's rejection.

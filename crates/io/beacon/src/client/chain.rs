@@ -154,8 +154,8 @@ impl Client {
         self.first_response(Call { needs_head: true, ..call }, summary).await
     }
 
-    /// Fetches the head block's root from the first endpoint that has verified its head and is not syncing. Endpoints that have the head
-    /// that this node follows are queried first.
+    /// Fetches the head block's root from the first endpoint that is neither syncing nor optimistic. Endpoints that have the head selected
+    /// with `follow_head` are queried first.
     ///
     /// # Errors
     /// No endpoint responds, or those that do are syncing or optimistic ([`Error::is_unverified`]).

@@ -11,8 +11,8 @@ use url::Url;
 pub struct ClientConfig {
     /// The beacon nodes, the preferred one first. A URL may carry `user:password`.
     pub endpoints: Vec<Url>,
-    /// The number of endpoints at the end of the list that are spares. Spares have a rate limit, so they are queried only when the others
-    /// have failed.
+    /// The number of endpoints at the end of the list that are spares. A spare is a backup beacon node whose provider limits the request
+    /// rate, so it is queried only when the others have failed.
     pub spares: usize,
     /// Headers sent with every request, for instance an API key.
     pub headers: Vec<(String, String)>,
@@ -31,8 +31,10 @@ pub struct ClientConfig {
     /// Publishing a block is an exception. At this timeout, the block is resent to the same endpoint, and the first request keeps running.
     /// The client gives up only when the proposal's deadline is overdue by this much.
     pub submit_timeout: Duration,
-    /// Whether a query keeps running after `timeout`, instead of being cancelled. If true, it runs until its response is no longer useful,
-    /// and a second copy may be sent to the same endpoint in parallel.
+    /// Whether a slow query is retried instead of cancelled at `timeout`.
+    ///
+    /// If true, the same request may be sent to the same endpoint again while the original keeps running. The original runs until the
+    /// deadline set with `Client::until`, or for one slot if there is none.
     pub retries_queries: bool,
     /// Whether a slow submission, such as a POST of signed attestations, is retried instead of cancelled at `submit_timeout`.
     ///

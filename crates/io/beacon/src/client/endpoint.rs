@@ -43,8 +43,8 @@ pub(crate) struct Endpoint {
     /// The kinds of request for which this endpoint needed a fallback, such as an older path or JSON instead of SSZ. Each maps to the time
     /// when it switched to the fallback.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
-    /// For each kind of request, how many times in a row this endpoint has rate limited it. An immediate retry in a different format, such
-    /// as JSON instead of SSZ (see `PlainerForm`), is not counted.
+    /// For each kind of request, how many times in a row this endpoint has rate limited it. Only the first attempt counts, not an immediate
+    /// retry in another form, such as a full block instead of a blinded one.
     rate_limits: Mutex<BTreeMap<&'static str, u32>>,
 }
 
@@ -134,8 +134,8 @@ impl Endpoint {
         self.plainer_forms.lock().get(request).is_some_and(|since| since.elapsed() < within)
     }
 
-    /// Records which version of this kind of request worked at this endpoint. `is_plainer` is true for the fallback, such as an older path
-    /// or JSON instead of SSZ, and false for the normal request.
+    /// Records whether this endpoint accepted the usual form of `request` or needed its fallback, so that later requests try the working
+    /// form first. `is_plainer` is true for the fallback, such as an older path or JSON instead of SSZ.
     pub(crate) fn note_form(&self, request: &'static str, is_plainer: bool) {
         let mut plainer_forms = self.plainer_forms.lock();
         if is_plainer {

@@ -16,8 +16,10 @@ use super::endpoint::Endpoint;
 use crate::error::Problem;
 
 impl Client {
-    /// Returns a clone of this client for requests whose responses become useless at `deadline`. Without a deadline, a response stays
-    /// useful for one slot.
+    /// Returns a clone of this client that gives up on slow requests at `deadline`, when their responses become useless.
+    ///
+    /// Some requests are not cancelled at their normal timeout, but keep running alongside a retry. `deadline` replaces their default limit
+    /// of one slot. It never cuts a request's normal timeout short.
     pub fn until(&self, deadline: Instant) -> Client {
         Client { deadline: Some(deadline), ..self.clone() }
     }

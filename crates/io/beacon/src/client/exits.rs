@@ -33,8 +33,8 @@ impl Client {
         result
     }
 
-    /// Submits an exit and returns the result as is, without checking whether the validator is already exiting. This is used for a partial
-    /// exit, which goes to a node's validator API.
+    /// Submits a voluntary exit. Unlike `submit_exit`, it does not check after a rejection whether the validator is already exiting. This
+    /// is used to send an exit signed with one key share to a cluster node's validator API.
     ///
     /// # Errors
     /// No endpoint accepts the exit.

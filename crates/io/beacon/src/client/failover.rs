@@ -41,8 +41,8 @@ impl Client {
         Client { source: Some(Arc::default()), ..self.clone() }
     }
 
-    /// Returns which endpoint served this client's first successful query since [`noting_source`](Client::noting_source), as an index into
-    /// the configured list. Returns `None` if nothing has been recorded.
+    /// Returns which endpoint served this client's first successful query, as an index into the configured list. Only a client created by
+    /// [`noting_source`](Client::noting_source) records this. Returns `None` for other clients, or if no query has succeeded yet.
     pub fn source(&self) -> Option<u8> {
         self.source.as_ref()?.get().map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
     }
@@ -141,8 +141,8 @@ impl Client {
 
     /// Races the endpoints in `order.preferred`, and returns the first valid response.
     ///
-    /// If they all fail or time out, tries the last-resort endpoints in `order.reserve` one at a time. These only stand in for broken
-    /// endpoints. So no more of them are tried once a working endpoint has responded that it does not have the requested data.
+    /// If they all fail or time out, tries the last-resort endpoints in `order.reserve` one at a time. A response such as "not found" ends
+    /// this fallback, because the last-resort endpoints are only meant to replace broken ones.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,

@@ -1,5 +1,6 @@
-//! Tracks the heads that the endpoints have announced, and the one that the caller has chosen to follow. With several endpoints, validator
-//! clients get only that head's events, and queries about the head go to the endpoints that have it.
+//! Tracks the chain head that each endpoint has announced. The node selects one of them with `Client::follow_head`, and this is the
+//! *followed* head. With several endpoints, validator clients get head events only for that block, and queries about the head go to the
+//! endpoints that have it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -41,7 +42,8 @@ struct Announcement {
     data: String,
 }
 
-/// The chain head that is currently forwarded to validator clients.
+/// The chain head that this node has selected from those announced by its beacon nodes. Validator clients get head events only for this
+/// block.
 struct Followed {
     head: Head,
     /// The beacon node whose head event was chosen for forwarding to validator clients, as an index into the configured list.
@@ -61,7 +63,7 @@ impl Heads {
         }
     }
 
-    /// Whether the endpoint's latest head is the one that this node follows. `None` if either head is unknown.
+    /// Whether the endpoint's latest head is the one selected with `Client::follow_head`. `None` if either head is unknown.
     fn is_followed_at(&self, position: usize) -> Option<bool> {
         Some(self.announced[position].front()?.head.0 == self.followed.as_ref()?.head.0)
     }
@@ -105,8 +107,11 @@ impl Client {
         announced[position].truncate(KEPT_EVENTS);
     }
 
-    /// Makes `block`, which the endpoint at position `source` has announced, the chain head that this node uses. From now on, validator
-    /// clients get head events only for that block. Events for it that arrived before this call are forwarded now.
+    /// Makes `block`, which the endpoint at position `source` has announced, the chain head that this node uses. `is_optimistic` is true if
+    /// an execution client has not verified the block yet.
+    ///
+    /// From now on, the beacon nodes' head events are passed on to validator clients only if they are for that block. Matching events that
+    /// arrived before this call are passed on now.
     pub fn follow_head(&self, source: usize, block: Root, is_optimistic: bool) {
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
         let head = (block, is_optimistic);

@@ -21,8 +21,8 @@ use crate::error::Problem;
 /// The timeout for each readiness probe.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum size of a builder list response. The request names specific builders, but a beacon node may return all of them, so this fits
-/// about 2,000.
+/// The maximum size of a builder list response, in bytes. It leaves room for about 2,000 builders, because a beacon node may return all
+/// builders instead of only the requested ones.
 const BUILDERS_BYTES: usize = 1 << 20;
 
 /// A route that no beacon node has, used to see how an endpoint responds to unknown routes. It resembles the real route, so that a proxy
@@ -97,7 +97,7 @@ impl Client {
         }
     }
 
-    /// Probes whether the endpoint has a route by posting an empty list to it.
+    /// Tests whether the endpoint supports the API route `path`. It posts an empty list, because that has no side effects.
     async fn probe(&self, position: usize, path: String) -> Result<Probed, Problem> {
         let call = Call::submit(&self.inner.config, PROBE, path, MediaType::Json, Bytes::from_static(b"[]"));
         let endpoint = &self.inner.endpoints[position];

@@ -11,7 +11,8 @@ pub(super) const PREFERENCES: &str = "/eth/v1/validator/proposer_preferences";
 /// The path prefix for producing a Gloas block. The slot number is appended to it.
 pub(super) const BLOCKS: &str = "/eth/v4/validator/blocks/";
 
-/// The path prefixes of the routes that a node must post to from Gloas on.
+/// The path prefixes of the new Beacon API routes to which Phalanx sends POST requests from Gloas on. The client tracks whether each beacon
+/// node supports them.
 const ROUTES: [&str; 4] = [
     PREFERENCES,
     BLOCKS,
@@ -36,7 +37,8 @@ enum Evidence {
 }
 
 impl GloasRoutes {
-    /// Updates what is known about a route from a response's status. Requests other than POSTs to Gloas routes are ignored.
+    /// Updates the record of whether the beacon node supports the Gloas route that `call` was sent to, based on the response's status.
+    /// Requests other than POSTs to Gloas routes are ignored.
     pub(super) fn note(&self, call: &Call, status: StatusCode) {
         if call.method != Method::POST {
             return;

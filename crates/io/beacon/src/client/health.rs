@@ -56,8 +56,8 @@ impl Health {
 
     /// Records that a request has exceeded `timeout` and is still running.
     ///
-    /// Unlike a request that fails with a timeout, this is not taken as a sign that the beacon node restarted. A restart makes this node
-    /// resend all its subnet subscriptions, which a beacon node that is only slow does not need.
+    /// A request that ends in a timeout counts as a possible beacon node restart, after which this node resends all its subnet
+    /// subscriptions. A request that is still running does not count, because a beacon node that is only slow still has its subscriptions.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
         if !self.has_responded_since(started) {
@@ -65,7 +65,8 @@ impl Health {
         }
     }
 
-    /// Returns the problem in the endpoint's sync status, or else its latest problem if that is no older than `age_max`.
+    /// Returns why the endpoint is behind the chain, for example because it is syncing. If it is not behind, returns its latest error,
+    /// provided that this is no older than `age_max`.
     pub(crate) fn problem(&self, now: Instant, age_max: Duration) -> Option<Problem> {
         let recent = self.latest.as_ref().filter(|(at, _)| now.duration_since(*at) <= age_max);
         self.behind.as_ref().or(recent.map(|(_, problem)| problem)).cloned()
@@ -120,8 +121,9 @@ pub(crate) struct Warnings {
 }
 
 impl Warnings {
-    /// Records a failed request, and returns whether to log a warning. Returns true only once, when this kind of request has been failing
-    /// for `timeout` on an endpoint that otherwise counts as healthy.
+    /// Records a failed request, and returns whether to log a warning. A warning is due when this kind of request has been failing for
+    /// `timeout`, and not again until such a request has succeeded. There is none while the whole endpoint is already reported as unhealthy
+    /// (`is_unwell`).
     pub(crate) fn fail(&mut self, request: &'static str, now: Instant, timeout: Duration) -> bool {
         let since = self.failing.entry(request).or_insert(Some(now));
         since.take_if(|since| !self.is_unwell && now.duration_since(*since) >= timeout).is_some()

@@ -9,7 +9,8 @@ const SAMPLES: usize = 40;
 /// An endpoint's most recent response times, by kind of request.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
-    /// Latency samples from the queries in which the endpoint raced other endpoints, whether it won or lost.
+    /// The latency samples for each kind of request. If another endpoint was asked later but succeeded first, this endpoint's true latency
+    /// is unknown. The faster endpoint's latency is then recorded in its place, as a lower bound.
     raced: BTreeMap<&'static str, VecDeque<Duration>>,
 }
 

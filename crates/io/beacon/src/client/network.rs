@@ -29,7 +29,7 @@ impl Client {
     }
 
     /// Fetches the chain configuration of each endpoint in use, and returns the results in the configured order. Spare endpoints, which are
-    /// rate-limited backups, are included only while the client needs them. They come last.
+    /// rate-limited backups, are included only while too few other endpoints are healthy. They come last.
     ///
     /// A configuration that differs from the cluster's chain is returned too, but its endpoint is not used until it matches again.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {

@@ -67,7 +67,8 @@ impl Client {
         }
     }
 
-    /// Fetches the payload that was revealed for the block with this root (Gloas). `None` does not prove that no payload was revealed.
+    /// Fetches the payload that was revealed for the block with this root (Gloas). `None` only means that the queried beacon node does not
+    /// have it, and does not prove that no payload was revealed.
     ///
     /// # Errors
     /// Fails if the request to the healthiest endpoint fails.

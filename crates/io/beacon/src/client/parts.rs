@@ -100,7 +100,8 @@ fn refused_items<T>(result: &mut Result<T, Problem>) -> Option<&mut Vec<IndexedF
     }
 }
 
-/// Runs a query over `items`, with at most `size` items per request, and returns all responses. An empty list is queried once.
+/// Runs a query over `items`, with at most `size` items per request, and returns all responses. If `items` is empty, one request is still
+/// sent, with an empty list.
 pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>>>(
     mut items: &'a [T],
     mut size: usize,

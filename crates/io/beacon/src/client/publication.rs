@@ -41,7 +41,7 @@ const VALIDATION_QUERY: &str = "?broadcast_validation=";
 
 pub(super) type PublicationObserver = Arc<dyn Fn(usize, Result<(), &Problem>) + Send + Sync>;
 
-/// How a block or a payload reached an endpoint.
+/// Whether an endpoint accepted our request to publish a block or payload, or turned out to have it although the request failed.
 enum Delivery {
     /// The endpoint accepted the request, or reported a duplicate.
     Accepted,
@@ -63,15 +63,16 @@ struct Publication {
     ssz: Call,
     /// Whether this publication is a blinded block, which the beacon node only hands to an MEV relay.
     is_for_relay: bool,
-    /// Whether a beacon node can publish from this request alone. False for a blinded block, and for a payload without its blobs. Even a
-    /// healthy beacon node rejects those if it is not connected to the builder's relay, or does not have the blobs.
+    /// Whether the request contains all the data that a beacon node needs to broadcast the block or payload. False for a blinded block, and
+    /// for a payload without its blobs. Even a healthy beacon node rejects those if it is not connected to the builder's relay, or does not
+    /// have the blobs.
     is_complete: bool,
     /// The request in JSON. It is only encoded if an endpoint needs it, because encoding a block as JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty. No request starts after this time.
     until: Instant,
-    /// Fires once the publication has succeeded, which is when a preferred endpoint with the chain head has the block or payload. If no
-    /// preferred endpoint has the head, any preferred endpoint counts.
+    /// Signals full success: cancelled once one of the top-ranked beacon nodes has the block or payload. Those known to lack this node's
+    /// chain head do not count, unless they all lack it.
     done: CancellationToken,
     /// Signals partial success: cancelled as soon as any beacon node has accepted the block or payload, or turns out to have it already.
     taken: CancellationToken,
@@ -88,8 +89,8 @@ impl Client {
     /// Records the broadcast validation level that a validator client requested for this slot's block. If there are several requests for
     /// the slot, the strictest wins.
     ///
-    /// The level also applies to later slots, until the next call replaces it. This is needed because the cluster may publish a block
-    /// before this node's validator client has submitted it.
+    /// The level also applies to later slots, until the next call replaces it. A validator client states the level only when it submits a
+    /// signed block. The other nodes' signatures may complete a block before then, and that block is published with the last known level.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
@@ -294,11 +295,16 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports an endpoint's result to the callback from `observing_publications`, once that endpoint has the block.
+    /// Reports whether `endpoint` handled a block publication correctly, to the callback set with `observing_publications`. Call this once
+    /// the endpoint has the block.
     ///
-    /// An accepted request is reported as a success. If the request failed but the block arrived anyway, for example by gossip, an error is
-    /// reported only if it shows a faulty endpoint. The last attempt's error is checked first. The fallback is `lasting_problem`: an
-    /// earlier attempt's error that lasted too long to be explained by a block import.
+    /// An accepted request is a success. If the request failed but the block arrived anyway, for example by gossip, the first of these that
+    /// applies is reported:
+    ///
+    /// - the last attempt's error, if a healthy beacon node would not return it;
+    /// - `lasting_problem`, an earlier error that persisted for longer than a block import takes.
+    ///
+    /// If neither applies, nothing is reported.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -322,8 +328,8 @@ impl Client {
         }
     }
 
-    /// Makes one attempt to send the block. If there is no response, it sends a hedged request on a second connection, because a reused one
-    /// may be dead. Both requests run to completion as tasks, because a beacon node may stop processing a cancelled request.
+    /// Makes one attempt to send the block. If there is no response, it sends the same request in parallel on a second connection, because
+    /// a reused one may be dead. Both requests run to completion as tasks, because a beacon node may stop processing a cancelled request.
     async fn try_publish(
         &self,
         retried: &RetriedRequest<'_>,
@@ -422,7 +428,8 @@ impl Client {
         self.exchange_within(limit, endpoint, &usual, &accepted).await
     }
 
-    /// Polls this endpoint for up to `import`, and returns whether it has the block or payload by then.
+    /// Polls the endpoint until it has the published block or Gloas execution payload. `import` is the time allowed for this. Returns false
+    /// if that time runs out.
     async fn imports_in_time(&self, endpoint: &Endpoint, published: Published, import: Duration) -> bool {
         let end = Instant::now() + import;
         while !self.has_published(endpoint, published).await {
@@ -498,8 +505,9 @@ impl Publication {
         }
     }
 
-    /// Whether `problem` should be blamed on the endpoint if it still occurs after the time allowed for a block import. Before then, the
-    /// endpoint may just be busy importing the same block from another cluster node.
+    /// Whether `problem` is the beacon node's fault if it persists for longer than a block import takes. The caller checks the duration.
+    ///
+    /// A brief error proves nothing, because the beacon node may be busy importing the same block from another cluster node.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

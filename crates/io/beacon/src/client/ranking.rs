@@ -11,7 +11,7 @@ use super::health::State;
 /// The order of preference among the endpoints, best first. Each is identified by its position in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranking {
-    /// The endpoints that are normally queried.
+    /// The endpoints that are queried first, before any of the last-resort ones in `reserve`.
     pub preferred: Vec<usize>,
     /// The last-resort endpoints. They are queried only if all preferred endpoints fail or time out. A response that says that the
     /// requested data was not found does not count as a failure, so it does not trigger this fallback.
@@ -84,8 +84,8 @@ impl Client {
         }
     }
 
-    /// Returns the endpoints' indices in the configured list, sorted in the current query order. Endpoints that are on another fork come
-    /// last.
+    /// Returns the endpoints' indices in the configured list, sorted in the current query order. Endpoints that are on a different branch
+    /// of the chain from the others come last.
     pub fn positions(&self) -> Vec<usize> {
         let mut positions: Vec<usize> = self.ranked().iter().map(|endpoint| endpoint.position).collect();
         let rest = self.receivers().into_iter().map(|endpoint| endpoint.position);
@@ -104,7 +104,8 @@ impl Client {
         self.until_ranked(|ranking| ranking.is_idle(position, &self.inner.config) == is_idle).await;
     }
 
-    /// Waits until the endpoint is no longer preferred. Never returns if the client has only this endpoint.
+    /// Waits until the endpoint is no longer among those that are queried first (`Ranking::preferred`). Never returns if the client has
+    /// only this endpoint.
     pub(super) async fn until_demoted(&self, position: usize) {
         self.until_ranked(|ranking| self.only.is_none() && !ranking.preferred.contains(&position)).await;
     }
@@ -130,14 +131,15 @@ impl Client {
         Order { preferred: by_health(&ranking.preferred), reserve }
     }
 
-    /// Returns the endpoints in query order, excluding those on another fork.
+    /// Returns the endpoints in the order in which they are queried: the preferred ones, then the last-resort ones. Endpoints that are on a
+    /// different branch of the chain from the others are left out.
     pub(crate) fn ranked(&self) -> Vec<Arc<Endpoint>> {
         let Order { preferred, reserve } = self.order();
         [preferred, reserve].concat()
     }
 
-    /// Returns the endpoints that submissions are sent to, in the configured order. This is all endpoints, unless `at` has restricted this
-    /// client to one.
+    /// Returns the endpoints that submissions are sent to, in the configured order. This is all endpoints, unless this client was pinned to
+    /// a single one with `Client::at`.
     pub(super) fn receivers(&self) -> Vec<Arc<Endpoint>> {
         let is_meant = |endpoint: &&Arc<Endpoint>| self.only.is_none_or(|only| only == endpoint.position);
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
@@ -145,8 +147,8 @@ impl Client {
 
     /// Returns the positions of the endpoints whose responses decide whether a block or a payload was published successfully.
     ///
-    /// These are the endpoints in `Ranking::preferred`, except those known to lack this node's head block. Such an endpoint may accept a
-    /// block without being able to verify it. If every preferred endpoint lacks the head, none is left out.
+    /// These are the endpoints that are queried first (`Ranking::preferred`). Any that are known not to have this node's chain head are
+    /// left out, because they may accept a block without being able to verify it. If that would leave none, all preferred endpoints count.
     pub(super) fn authoritative_endpoints(&self) -> Vec<usize> {
         let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
         let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));

@@ -1,7 +1,7 @@
 //! Queries for the rewards that the chain has paid, and for the headers and duties needed to interpret them.
 //!
 //! No duty depends on these queries, and a beacon node may have to load an old state to serve one. So they go to a single healthy endpoint,
-//! and affect neither its health nor its monitored latency. They never go to a spare, which is a rate-limited backup endpoint.
+//! and a failed or slow response does not count against that endpoint. They never go to a rate-limited backup endpoint (a *spare*).
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The upper bound on any reward or penalty, in Gwei: the maximum stake of a validator.
 const LARGEST_AMOUNT: i64 = 2_048_000_000_000;
 
-/// Validators per request. Their indices take 400 KiB.
+/// The maximum number of validators in one request for attestation rewards. Their indices take 400 KiB.
 const VALIDATORS_PER_POST: usize = 40_000;
 
 /// A handle for querying one beacon node for rewards.
@@ -61,7 +61,7 @@ pub struct AttestationReward {
     /// The reward for attesting to the correct target.
     #[serde(deserialize_with = "gwei")]
     pub target: i64,
-    /// The reward for attesting to the correct source, if included within five slots.
+    /// The reward in Gwei for attesting to the correct source, if the attestation is included within five slots.
     #[serde(deserialize_with = "gwei")]
     pub source: i64,
     /// The penalty for a missed target after a period without finality. The Beacon API does not specify its sign, and older beacon nodes
@@ -94,7 +94,7 @@ impl Client {
     reason = "each query fails if the beacon node gives no valid and verified answer"
 )]
 impl RewardSource {
-    /// The endpoint's position in the configuration.
+    /// Returns the beacon node's index in the configured list, `ClientConfig::endpoints`.
     pub fn position(&self) -> usize {
         self.endpoint.position
     }

@@ -43,8 +43,9 @@ impl Client {
     /// Runs `submit` for all endpoints in parallel. `authoritative` lists the positions of the endpoints that decide the result: this
     /// returns `Ok` as soon as one of them succeeds.
     ///
-    /// If they all fail, this normally fails too, so that the caller retries. But a retry is unlikely to help if they are all unreachable,
-    /// or if one of them rejected the content. In those two cases, a success at any other endpoint is enough.
+    /// If they all fail, this normally fails even if another endpoint succeeded, so that the caller retries. But a retry would probably
+    /// fail again if they are all unreachable, or if one of them rejected the content. In those two cases, this settles for a success at
+    /// any other endpoint.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,
@@ -177,7 +178,9 @@ impl Client {
     }
 }
 
-/// Combines the failures of all endpoints: an item is refused only if each endpoint that checked the items refused it.
+/// Combines the endpoints' failures after a list, such as a list of attestations, was submitted. Only endpoints that reported errors for
+/// individual items count, and an item is rejected only if all of them rejected it. If there is no such endpoint, the whole submission
+/// fails.
 fn combine_failures(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
     let validated: Vec<&Vec<IndexedFailure>> =
         failures.iter().filter_map(|failure| refused_items(&failure.problem)).collect();

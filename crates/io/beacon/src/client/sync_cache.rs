@@ -1,5 +1,5 @@
-//! Caches the sync committee and each block's participation bits. While a validator is a member, both the inclusion check and the earnings
-//! tracking would otherwise fetch every block.
+//! Caches the sync committee and each block's participation bits. While one of the cluster's validators is in the sync committee, every
+//! block would otherwise be fetched twice: to check that its messages were included, and to compute its earnings.
 
 use std::collections::BTreeMap;
 

@@ -88,7 +88,8 @@ impl Client {
         Ok(listed.data.into_iter().map(Validator::from).collect())
     }
 
-    /// Runs a validator query, such as one from a validator client, against the beacon nodes.
+    /// Fetches the validators in a beacon state that match the IDs and statuses in `wanted`, for example on behalf of a validator client.
+    /// Each entry is decoded as `E`.
     pub(crate) async fn validators<E>(&self, wanted: &ValidatorQuery) -> Result<ValidatorList<E>, Error>
     where
         E: DeserializeOwned + Send,

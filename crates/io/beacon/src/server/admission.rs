@@ -48,7 +48,7 @@ fn is_from_web_page(headers: &HeaderMap) -> bool {
         || (is_browser && !headers.get(HOST).is_some_and(|host| is_address(host.as_bytes())))
 }
 
-/// Whether the host is an IP address or `localhost`, which no name server can point elsewhere.
+/// Whether the host is an IP address or `localhost`. Unlike a domain name, these cannot be used for DNS rebinding.
 fn is_address(host: &[u8]) -> bool {
     Authority::try_from(host).is_ok_and(|authority| {
         let name = authority.host().trim_matches(['[', ']']);

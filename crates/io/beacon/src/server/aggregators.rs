@@ -72,7 +72,8 @@ pub(crate) async fn is_aggregator<B: Backend>(
     Ok(Json(responses))
 }
 
-/// `POST /eth/v1/validator/beacon_committee_subscriptions`
+/// `POST /eth/v1/validator/beacon_committee_subscriptions`: passes the validator client's attestation subnet subscriptions on to all beacon
+/// nodes.
 pub(crate) async fn beacon_committee_subscriptions<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

@@ -61,8 +61,8 @@ pub trait Backend: Clone + Send + Sync + 'static {
         committee: CommitteeIndex,
     ) -> impl Future<Output = Result<Attestation, ApiError>> + Send;
 
-    /// Submits aggregates signed with this node's shares, which contain the validators' complete selection proofs.
-    /// Returns one result per item, in the same order.
+    /// Submits aggregates signed with this node's key shares. Each aggregate contains the validator's complete selection proof, not a
+    /// partial one. Returns one result per item, in the same order.
     fn submit_aggregates(
         &self,
         items: Vec<SignedAggregateAndProof>,
@@ -92,8 +92,8 @@ pub trait Backend: Clone + Send + Sync + 'static {
         Box::pin(futures::stream::empty())
     }
 
-    /// Returns the head that sync committee members sign in the current slot. This is `local`, the beacon node's verified head, unless this
-    /// node must sign a different head so that its partial signatures match its peers'.
+    /// Returns the head that sync committee members sign in the current slot. This is normally `local`, the beacon node's verified head. If
+    /// the cluster's nodes have different heads, it may be a peer's head, because partial signatures only combine for the same root.
     fn current_sync_head(&self, local: Root) -> impl Future<Output = Root> + Send {
         async move { local }
     }
@@ -127,7 +127,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// until all are combined. Never called with an empty list.
     ///
     /// # Errors
-    /// Fails if there is no result to return.
+    /// Fails if the request cannot be served at all, for example because every item is invalid or the node is overloaded.
     fn are_aggregators(
         &self,
         items: Vec<AggregatorQuery>,
@@ -139,10 +139,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// Fails if the exit is not for one of the cluster's validators, or is not signed with this node's share.
     fn submit_exit(&self, exit: SignedVoluntaryExit) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// Returns the locally built payload of the decided block (Gloas). Waits for it if another node holds it.
+    /// Returns the execution payload of the block that the cluster agreed on, if a beacon node built it rather than an external builder
+    /// (Gloas). If that was another cluster node's beacon node, waits for the payload to arrive.
     ///
     /// # Errors
-    /// Fails if this block was not decided, its payload comes from a builder, or the payload does not arrive by the duty's deadline.
+    /// Fails if the cluster did not agree on this block, its payload comes from a builder, or the payload does not arrive by the duty's
+    /// deadline.
     fn payload(
         &self,
         _slot: Slot,
@@ -151,10 +153,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async { Err(before_gloas()) }
     }
 
-    /// Submits this node's signature over the decided payload.
+    /// Submits this node's partial signature over the execution payload of the block that the cluster agreed on (Gloas).
     ///
     /// # Errors
-    /// When it is not the decided payload, or not signed by this node's share.
+    /// Fails if the signature is for a different payload, or was not made with this node's key share.
     fn submit_payload(
         &self,
         _payload: PayloadSignature,
@@ -203,8 +205,8 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn note_client_settings(&self, _settings: ClientSettings) {}
 }
 
-/// A validator client's settings, as revealed by one of its requests. From Gloas on, the client signs these values in its proposer
-/// preferences.
+/// The fee recipients or builder registrations that a validator client has sent, which show how it is configured. From Gloas on, the client
+/// signs the same fee recipients and gas limits in its proposer preferences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientSettings {
     /// The client's fee recipients, or `None` if the request cannot be decoded.

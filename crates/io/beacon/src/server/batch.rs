@@ -14,7 +14,7 @@ use super::request::{media_type, whole};
 use super::{ApiError, App};
 use crate::api::{IndexedFailure, LIST_BODY_MAX, LIST_ITEMS_MAX, MediaType};
 
-/// The maximum length of the error message for one item.
+/// The maximum length of the error message for one item of a submitted list, in characters.
 const MESSAGE_MAX: usize = 256;
 
 /// Describes one type of item that a validator client submits in batches, such as attestations: its name, and how to decode it.
@@ -129,7 +129,8 @@ impl<T> Batch<T> {
         self.respond()
     }
 
-    /// Returns the well-formed items and their positions. This is for queries, which have one result per item.
+    /// Returns each well-formed item's position in the submitted list, and the items themselves. Use this for requests that return data for
+    /// each item, such as selection proofs, rather than for submissions of signed messages.
     ///
     /// # Errors
     /// Fails if the list is not empty and every item is malformed.

@@ -28,8 +28,8 @@ use crate::client::json_body;
 /// does not agree on the real rewards, only on the block, and all validator clients must see the same amounts.
 const VALUE_WEI: &str = "1";
 
-/// How long a request for a Gloas block waits for a payload that another node holds. After that, the block is returned without the payload,
-/// so that it is not late.
+/// How long a request for a Gloas block waits for the execution payload to arrive from the cluster node that built the block. After that,
+/// the block is returned without the payload, so that it is not late.
 const PAYLOAD_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: responds once the cluster has decided on the block. Other parameters, such
@@ -52,8 +52,8 @@ pub(crate) async fn produce<B: Backend>(
 /// With `include_payload`, the response waits up to `PAYLOAD_TIMEOUT` for the payload to arrive from the cluster node that built it.
 /// Without, the validator client requests the payload separately.
 ///
-/// A POST body lists builders, each with a signature by which the validator authenticates its bid requests to that builder. Only these
-/// signed messages are used, and the other builder settings are ignored.
+/// A POST body lists builders, each with an authorisation to request its bids. The validator client signs these with only a key share, so
+/// they are passed on as this node's partial signatures. The rest of the body is ignored.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -98,7 +98,8 @@ fn builder_requests(headers: &HeaderMap, body: &[u8]) -> Vec<SignedBuilderReques
     config.iter().flat_map(|config| &config.builders).map(|builder| builder.auth.clone()).collect()
 }
 
-/// `POST /eth/v1/beacon/blocks` and `/eth/v2/beacon/blocks?broadcast_validation`
+/// `POST /eth/v1/beacon/blocks` and `/eth/v2/beacon/blocks?broadcast_validation`: accepts a block that the validator client has signed with
+/// this node's key share.
 pub(crate) async fn submit<B: Backend>(
     State(app): State<Arc<App<B>>>,
     uri: Uri,

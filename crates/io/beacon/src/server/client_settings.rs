@@ -23,7 +23,8 @@ const PREPARATIONS: Kind<ProposerPreparation> =
 const REGISTRATIONS: Kind<SignedValidatorRegistration> =
     Kind { name: "registrations", from_json: plain_json, ssz: plain_ssz() };
 
-/// `POST /eth/v1/validator/prepare_beacon_proposer`
+/// `POST /eth/v1/validator/prepare_beacon_proposer`: records the validator client's fee recipients, which show how it is configured. They
+/// are not forwarded to a beacon node, because the cluster sets the fee recipients.
 pub(crate) async fn prepare<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

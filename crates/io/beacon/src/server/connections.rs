@@ -31,7 +31,7 @@ struct OpenConnections {
     by_number: BTreeMap<u64, Arc<Connection>>,
 }
 
-/// One open connection.
+/// Tracks whether an open HTTP connection is idle, and signals when it must close to make room for a new one.
 pub(crate) struct Connection {
     state: Mutex<State>,
     evicted: CancellationToken,

@@ -28,7 +28,8 @@ pub(crate) async fn attester<B: Backend>(
     app.duties_of(&headers, body, "attester_duties", "v1/validator/duties/attester", &epoch).await
 }
 
-/// `POST /eth/v1/validator/duties/sync/{epoch}`
+/// `POST /eth/v1/validator/duties/sync/{epoch}`: returns the beacon node's sync committee duties. The public keys of the cluster's
+/// validators are replaced by those of this node's key shares.
 pub(crate) async fn sync<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,

@@ -1,5 +1,6 @@
-//! The event stream for validator clients. With one beacon node, it relays that beacon node's stream. With several, it carries the heads
-//! that this node follows, and all other events come from the best beacon node. A failover is invisible to the validator client.
+//! The event stream for validator clients. With one beacon node, it relays that beacon node's stream. With several, this node selects one
+//! of their chain heads and relays head events only for that block. All other events come from the best beacon node. A failover is
+//! invisible to the validator client.
 
 use std::convert::Infallible;
 use std::sync::Arc;

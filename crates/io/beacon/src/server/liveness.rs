@@ -1,8 +1,8 @@
 //! Serves liveness queries, which validator clients make before they sign in order to detect a second instance (doppelganger protection).
 //!
 //! The cluster's own validators are always live, because the other nodes sign for them. A restarted validator client would mistake its own
-//! cluster for a second instance, and stop signing or exit. So this node reports them as not live, and relies on the ledger to prevent
-//! double signing. For other validators, it returns the beacon node's response.
+//! cluster for a second instance, and stop signing or exit. So this node reports them as not live, and relies on its slashing protection
+//! database to prevent double signing. For other validators, it returns the beacon node's response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +33,8 @@ struct Known {
     requested_at: Option<Instant>,
 }
 
-/// `POST /eth/v1/validator/liveness/{epoch}`
+/// `POST /eth/v1/validator/liveness/{epoch}`: reports the cluster's validators as not live, so that they do not trigger the validator
+/// client's doppelganger protection. Other validators are looked up at a beacon node.
 pub(crate) async fn liveness<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,
@@ -65,8 +66,8 @@ impl<B: Backend> App<B> {
         Ok(self.client.liveness(epoch, indices).await?)
     }
 
-    /// Returns the indices of the cluster's validators, querying a beacon node while any are still unknown. If the query fails, the known
-    /// indices stay valid.
+    /// Returns the indices of the cluster's validators, querying a beacon node while any are still unknown. If the query fails, returns the
+    /// indices found earlier, or an error if there are none.
     async fn members(&self) -> Result<BTreeSet<ValidatorIndex>, ApiError> {
         let mut known = self.members.0.lock().await;
         let recent = known.requested_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);

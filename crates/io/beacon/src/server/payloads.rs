@@ -24,7 +24,8 @@ const PREFERENCES: Kind<SignedProposerPreferences> =
 const BUILDER_PREFERENCES: Kind<BuilderPreferencesEntry> =
     Kind { name: "builder preferences", from_json: plain_json, ssz: plain_ssz() };
 
-/// `POST /eth/v1/validator/proposer_preferences`
+/// `POST /eth/v1/validator/proposer_preferences`: accepts Gloas proposer preferences that the validator client has signed with this node's
+/// key shares.
 pub(crate) async fn submit_proposer_preferences<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -111,7 +112,8 @@ pub(crate) async fn attestation_data_by_path<B: Backend>(
     app.payload_attestation_data(&headers, parse(&slot, "slot")?).await
 }
 
-/// `POST /eth/v1/beacon/pool/payload_attestations`
+/// `POST /eth/v1/beacon/pool/payload_attestations`: accepts Gloas payload attestations that the validator client has signed with this
+/// node's key shares.
 pub(crate) async fn submit_attestations<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

@@ -75,7 +75,7 @@ fn is_forwarded_post(path: &str) -> bool {
     })
 }
 
-/// Buffers the body up to the limit. A larger one is streamed.
+/// Buffers a request body of up to `KEPT_MAX` bytes, so that it can be resent if the first beacon node fails. A larger one is streamed.
 async fn buffer_body(body: Body) -> Result<ForwardBody, ApiError> {
     let mut rest = body.into_data_stream();
     let mut kept = BytesMut::new();

@@ -40,7 +40,8 @@ pub(crate) async fn whole(body: Body, limit: usize, wait: Duration) -> Result<By
     timeout(wait, reading).await.unwrap_or_else(|_| Err(late()))
 }
 
-/// Returns the API error for a request body that was cut off: 503 if the memory budget ran out, and 400 otherwise.
+/// Returns the API error for a request body that was cut off. The status is 503 if the bodies of all concurrent requests exceeded the
+/// server's memory limit, and 400 otherwise.
 pub(crate) fn broke_off(error: axum::Error) -> ApiError {
     let overload = error.source().is_some_and(|cause| cause.is::<BudgetExceeded>());
     let (status, reason) = if overload { (503, "overload") } else { (400, "bad_request") };

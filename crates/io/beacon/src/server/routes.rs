@@ -129,8 +129,8 @@ fn node_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .get("events", "/eth/v1/events", events::events::<B>)
 }
 
-/// Adds routes that reject outdated endpoint versions. These requests must not be forwarded, or a validator client could sign without the
-/// cluster's agreement.
+/// Adds routes that reject outdated Beacon API versions. These requests must not be forwarded. A validator client would otherwise get data,
+/// such as a block, straight from the beacon node, and sign it although the cluster has not agreed on it.
 fn old_routes<B: Backend>(table: Table<B>) -> Table<B> {
     table
         .post("submit_attestations_v1", "/eth/v1/beacon/pool/attestations", old_version)

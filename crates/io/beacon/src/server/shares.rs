@@ -58,8 +58,10 @@ impl Shares {
         key.map_or_else(|| id.to_owned(), |group| group.to_string())
     }
 
-    /// Returns an error if the ids contain share keys of other nodes and none of this one: the validator client has the
-    /// wrong keystores. If some are right, it only logs a warning.
+    /// Detects a validator client that has another node's keystores. `ids` are the validator IDs in its request.
+    ///
+    /// Returns an error if they include the public key of another node's key share, and none of this node's. If they include both kinds, it
+    /// only logs a warning.
     pub(crate) fn refuse_other_nodes_shares(&self, ids: &[String]) -> Result<(), ApiError> {
         let requested: Vec<ShareKey> = ids.iter().filter_map(|id| id.parse().ok()).map(ShareKey).collect();
         let Some((key, owner)) = requested.iter().find_map(|key| Some((key, self.others.get(key)?))) else {

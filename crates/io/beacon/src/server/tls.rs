@@ -89,7 +89,7 @@ impl Explain for TlsError {
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the server's TLS certificate, its private key and, if configured, the certificates for authenticating clients.
     ///
     /// # Errors
     /// When a file cannot be read or has no usable PEM content, or when the key does not match the certificate.

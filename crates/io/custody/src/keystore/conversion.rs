@@ -24,7 +24,8 @@ use super::passphrase::Passphrase;
 use super::writing::{Encryption, sync_all, write_keystore};
 use crate::Error;
 
-/// The subdirectory for temporary files of a conversion. Phalanx never loads a node's keystores from this subdirectory.
+/// The subdirectory for temporary files while a directory's keystores are being re-encrypted. Phalanx never loads a node's keystores from
+/// this subdirectory.
 const DRAFT: &str = ".converting";
 
 /// Re-encrypts all keystores of a directory, and returns their number.

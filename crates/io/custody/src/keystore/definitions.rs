@@ -17,7 +17,7 @@ pub(super) const NAME: &str = "validator_definitions.yml";
 /// The size limit of the definitions file, which is enough for about 30,000 validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The location of a keystore's individual password, as opposed to the shared passphrase.
+/// Where to find the password that belongs to one keystore. This is separate from the passphrase that a directory's keystores may share.
 #[derive(Clone, Debug)]
 pub(super) enum OwnPassword {
     /// The password is in a separate file.
@@ -38,7 +38,7 @@ impl OwnPassword {
 /// The passwords and disabled keys from a directory's `validator_definitions.yml` files.
 #[derive(Default)]
 pub(super) struct Definitions {
-    /// The passwords by public key.
+    /// Where to find each keystore's password, keyed by the keystore's public key.
     pub(super) passwords: BTreeMap<PublicKeyBytes, OwnPassword>,
     disabled: BTreeSet<PublicKeyBytes>,
 }
@@ -104,7 +104,8 @@ impl Entry {
         Ok(())
     }
 
-    /// Returns the validator's public key, if it is disabled.
+    /// Returns the validator's public key if this entry of Lighthouse's `validator_definitions.yml` has `enabled: false`, or `None` if it
+    /// has `enabled: true`.
     fn disabled_key(&self) -> Result<Option<PublicKeyBytes>, String> {
         let line = self.line;
         let enabled = self.fields.get("enabled").and_then(|value| value.to_lowercase().parse().ok());

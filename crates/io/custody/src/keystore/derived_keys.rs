@@ -27,7 +27,8 @@ impl DerivedKeys {
         derivation.get_or_init(|| kdf.derive(&normalized(password.expose()))).clone()
     }
 
-    /// Returns the decryption key if it is known without a derivation.
+    /// Returns the decryption key for `kdf` and `password` if it has already been derived, or loaded from the cache file. Never runs the
+    /// key derivation function.
     pub(super) fn known(&self, kdf: &Kdf, password: &Passphrase) -> Option<Key> {
         self.0.lock().get(&derivation_id(kdf, password))?.get()?.clone().ok()
     }

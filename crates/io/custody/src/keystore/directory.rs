@@ -42,7 +42,7 @@ pub struct KeystoreDirectory {
     /// The passphrase for the keystores that have no working password of their own.
     passphrase: Option<Passphrase>,
     derived: DerivedKeys,
-    /// The number of decryption keys that were loaded from the key cache.
+    /// How many keystores' decryption keys were loaded from the key cache, a file that saves deriving each of those keys from its password.
     cached: OnceLock<usize>,
     urgent: UrgentValidators,
 }

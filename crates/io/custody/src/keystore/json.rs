@@ -40,7 +40,7 @@ pub(super) struct Checksum {
     pub(super) message: Hex,
 }
 
-/// The cipher module, which holds the encrypted secret.
+/// The `crypto.cipher` object of an EIP-2335 keystore, which holds the encrypted secret key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Cipher {
     function: String,

@@ -40,7 +40,8 @@ const NAME_BYTES: usize = 32;
 const LISTING_BYTES: usize = NAME_BYTES + 1;
 const TAG_BYTES: usize = 16;
 
-/// The inputs for loading or saving a key cache: a directory's keystores, their passphrase and the keys derived so far.
+/// The inputs for loading or saving a key cache, a file that stores the keystores' decryption keys so that each need not be derived from
+/// its password again. The inputs are a directory's keystores, their passphrase, and the decryption keys known so far.
 pub(super) struct KeyCache<'a> {
     pub(super) keystores: &'a [FoundKeystore],
     pub(super) passphrase: Option<&'a Passphrase>,

@@ -33,7 +33,7 @@ pub(super) const CONVERTED: &str = ".converted";
 /// one level more.
 const MAX_DEPTH: usize = 4;
 
-/// The maximum number of directory entries that the search examines.
+/// The maximum number of directory entries examined when searching a validator client's directories for keystores.
 const MAX_ENTRIES: usize = 100_000;
 
 /// Files of validator clients that are named like keystores, but hold a withdrawal key or the address of a remote signer.

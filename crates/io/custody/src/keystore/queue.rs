@@ -1,4 +1,5 @@
-//! Decides which keystore a starting node decrypts next: first those of urgent validators, and then the rest in order.
+//! Decides which keystore a starting node decrypts next: first those of the validators whose key shares are needed soonest, and then the
+//! rest in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,7 +16,8 @@ impl UrgentValidators {
     /// decrypted.
     pub const MOST: usize = 64;
 
-    /// Replaces the list with the first [`MOST`](Self::MOST) of these validators, which must be sorted most urgent first.
+    /// Sets the validators whose keystores are decrypted first, replacing the previous ones. Only the first [`MOST`](Self::MOST) are kept,
+    /// so `validators` must be sorted by how soon their key shares are needed.
     pub fn replace(&self, validators: Vec<GroupKey>) {
         *self.0.lock() = validators.into_iter().take(Self::MOST).collect();
     }

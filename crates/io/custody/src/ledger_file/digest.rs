@@ -1,4 +1,5 @@
-//! A checksum of the ledger: the XOR of the hashes of all rows. Adding or removing one row updates the checksum in constant time.
+//! A checksum of the slashing protection database: the XOR of the hashes of all rows. Adding or removing one row updates the checksum in
+//! constant time.
 
 use sha2::{Digest as _, Sha256};
 

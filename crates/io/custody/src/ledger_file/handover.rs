@@ -1,5 +1,5 @@
-//! A *handover* is the replacement of the key shares by a ceremony. This module stores the last epoch in which the old shares may sign. The
-//! handover table exists only while that epoch is set.
+//! A *handover* is the replacement of the key shares by a key ceremony. This module stores the last epoch in which the old shares may sign.
+//! The epoch has its own table in the slashing protection database, which exists only while the epoch is set.
 
 use eth::Epoch;
 use rusqlite::Connection;
@@ -31,8 +31,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the last epoch in which the key shares may sign, and updates the slashing DB's checksum to match. The epoch is the
-    /// only row of a SQLite table named `turn`, which exists only while the epoch is set.
+    /// Stores or removes the last epoch in which the key shares may sign before new shares take over (the handover). Updates the slashing
+    /// DB's checksum to match. The epoch has its own table, which exists only while the epoch is set.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

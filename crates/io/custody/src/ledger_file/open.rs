@@ -54,7 +54,8 @@ fn find(path: &Path) -> Result<PathBuf, Error> {
     path.canonicalize().map_err(|error| Error::io(path, "look for", error))
 }
 
-/// Copies the ledger into memory, checks the copy, and returns its contents.
+/// Checks the slashing protection database's integrity and, if `owner` is given, that it belongs to that network and cluster. Returns its
+/// contents. Uses an in-memory copy, so it writes nothing and works while a node has the file open.
 pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
     let path = &find(path)?;
     let (database, has_log) = access::copy(path)?;
@@ -92,7 +93,8 @@ pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Er
     open_locked(path, owner, file_lock)
 }
 
-/// Checks the ledger and opens it for writing. If `owner` is `None`, the stored hash of the cluster lock stays unchanged.
+/// Checks the slashing protection database and opens it for writing. If `owner` is given, the database must belong to that network and
+/// cluster, and `owner.lock_hash` replaces the stored cluster lock hash. Otherwise the stored hash stays unchanged.
 fn open_locked(path: &Path, owner: Option<&Owner>, file_lock: Lock) -> Result<SqliteStore, Error> {
     let has_log = access::examine(path)?;
     let connection =
@@ -296,8 +298,8 @@ impl SqliteStore {
         })
     }
 
-    /// Records which cluster the ledger belongs to. Stores the cluster lock's hash, and adds each validator that the ledger does not know
-    /// yet.
+    /// Records which cluster the slashing protection database belongs to. Stores the cluster lock's hash, and inserts the lock's validators
+    /// that are not in the database yet (`self.added`).
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
         let root = self.genesis_validators_root;
         let old_lock_hash = self.lock_hash;

@@ -1,4 +1,5 @@
-//! Reads the rows of the ledger file, and verifies them against its digest.
+//! Reads the validators and their signing histories from the slashing protection database, and verifies these rows against the checksum
+//! stored in the file.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    /// Returns the validator's row in the form that is hashed into the database's checksum of all rows. It includes the epochs and the slot
-    /// below which the validator may not sign.
+    /// Returns this row of the `validators` table as input for the slashing protection database's checksum, which covers every row. It
+    /// includes the epochs and the slot below which the validator may not sign.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
         // `set_floor` has already refused numbers that do not fit into a column. So this conversion cannot fail.
         let floors = floor_to_columns(&self.floor).unwrap_or_default();

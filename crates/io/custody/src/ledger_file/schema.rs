@@ -7,8 +7,8 @@ use slashing::{AttestationEpochs, Floor};
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 
-/// The schema version of an ordinary slashing protection database. A database whose key shares are set to expire, so that new shares can
-/// take over, has [`HANDOVER_VERSION`] instead.
+/// The schema version of an ordinary slashing protection database. A database has [`HANDOVER_VERSION`] instead while it stores a last epoch
+/// in which the node's key shares may sign before new shares take over.
 pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
 
 /// The schema version of a slashing protection database whose key shares are being handed over to new ones. Such a database stores the last
@@ -25,8 +25,8 @@ pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
 /// The tables of the slashing protection database. Allowing a signature adds records, and never deletes any. The `floor_*` columns hold
 /// each validator's lower bound for signing, and `compact` deletes the records below it.
 ///
-/// `ledger.in_use` detects a lost write-ahead log. It is 1 while a process has the database open, and reaches the main file before any
-/// record reaches the log. So if it is 1 and there is no log, records may have been lost.
+/// `ledger.in_use` detects a lost write-ahead log. Opening the database sets it to 1 in the main file, before any record is written to the
+/// log. A clean close resets it. So a file that has `in_use = 1` but no log may have lost records.
 ///
 /// `ledger.digest` is a checksum: the XOR of the SHA-256 hashes of all rows in all tables. When the file is opened, it reveals changes by
 /// other programs.

@@ -11,7 +11,7 @@ const MAGIC_BIG_ENDIAN: u32 = 0x377f_0683;
 /// The state of a write-ahead log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wal {
-    /// The log is missing, or too short for a single frame.
+    /// SQLite's write-ahead log is missing, or too short to hold a single frame (one changed database page).
     Empty,
     /// The log has intact commits, possibly followed by one interrupted transaction.
     Sound,

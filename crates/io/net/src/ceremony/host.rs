@@ -58,8 +58,8 @@ impl Drop for Shared {
     }
 }
 
-/// The capacity, in events, of the Tokio channel from the network tasks to the node. While it is full, received messages wait in the
-/// `Inbox` queue, which drops those that a newer message supersedes.
+/// The capacity, in events, of the channel from the network tasks to the code that runs the key ceremony. While it is full, received
+/// messages wait in a separate queue (`Inbox`), which drops those that a newer message supersedes.
 const EVENTS: usize = 64;
 /// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting for the ceremony.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
@@ -162,14 +162,14 @@ impl Host {
         }
     }
 
-    /// Sets the updated builder registrations that this node serves to peers. A peer's request for the registrations waits until this
-    /// method is called.
+    /// Sets the builder registrations that this node serves to the key ceremony's other participants: those that have replaced the ones in
+    /// the cluster lock, as after a fee recipient change. A peer's request for them waits until this method is called.
     pub fn offer_registrations(&self, registrations: &[SignedValidatorRegistration]) {
         self.0.registrations.offer(registrations);
     }
 
-    /// Requests a peer's updated builder registrations, without verifying them. Returns `None` if the peer has more than `most`, times out,
-    /// or does not support this protocol.
+    /// Requests the builder registrations that a peer uses instead of those in the cluster lock, as after a fee recipient change. Does not
+    /// verify them. Returns `None` if the peer has more than `most` registrations, times out, or does not support this protocol.
     pub async fn registrations_of(
         &self,
         peer: PeerIndex,
@@ -245,10 +245,10 @@ impl TaskContext {
         }
     }
 
-    /// Spawns a task that marks peers as not taking part in the key ceremony.
+    /// Spawns a task that marks each peer received from `other_programs` as not taking part in the key ceremony.
     ///
-    /// An operator's validating node and ceremony process have the same libp2p peer ID. `other_programs` yields each peer for which a dial
-    /// reached the validating node instead of the ceremony process.
+    /// An operator's regular node, which performs validator duties, has the same libp2p peer ID as the process that runs their key
+    /// ceremony. `other_programs` yields a peer when a dial reached its regular node instead of that process.
     fn report_other_programs(&self, mut other_programs: mpsc::Receiver<PeerIndex>) {
         let peers = self.peers.clone();
         let shutdown = self.shutdown.clone();

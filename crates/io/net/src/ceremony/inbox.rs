@@ -24,10 +24,11 @@ pub(crate) struct Inbox {
 struct Waiting {
     /// The queued messages, each with its reservation in the peer's byte budget. The `u64` orders messages with the same key.
     messages: BTreeMap<(QueueKey, u64), (IncomingMessage, OwnedSemaphorePermit)>,
-    /// How many messages, from all peers, have ever been put in this inbox. Used as a sequence number to keep per-validator messages apart
-    /// and in order.
+    /// How many messages, from all peers, have ever been put in this inbox. Used as a sequence number for the message types that a peer
+    /// sends once per validator. These have the same `QueueKey`, so without the number each would overwrite the previous one.
     count: u64,
-    /// The peer, channel and subject of the message that was dequeued last. The round-robin continues after this key.
+    /// The sender, message type (`Channel`) and topic (`Subject`) of the message that was dequeued last. The round-robin continues after
+    /// this key.
     last: Option<QueueKey>,
 }
 

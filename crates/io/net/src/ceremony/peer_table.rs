@@ -18,7 +18,8 @@ use crate::peer_map::PeerMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) is_connected: bool,
-    /// The ID of the inbound stream on which the peer reports its ceremony step to this node. A newer stream has a higher ID.
+    /// The ID of the libp2p stream that the peer opened to report its key ceremony progress to this node, if there is one. A newer stream
+    /// has a higher ID.
     pub(crate) reports: Option<u64>,
     /// The ID of the stream that this node opened to report its key ceremony progress to the peer. It is set once the peer has responded on
     /// that stream.
@@ -30,7 +31,8 @@ pub(crate) struct PeerState {
     pub(crate) step: u64,
     /// The peer's nickname and version.
     pub(crate) name: Option<(String, String)>,
-    /// Why the peer does not take part in this ceremony.
+    /// Why the peer is not in this node's key ceremony, such as a version mismatch. The reason may come from the peer, or from this node's
+    /// own checks.
     pub(crate) rejection: Option<String>,
     /// Why the peer aborted the ceremony.
     pub(crate) abort_reason: Option<String>,
@@ -49,12 +51,17 @@ impl PeerState {
         self.reports.zip(self.responses)
     }
 
-    /// Notes that the peer does not take part in this ceremony. The first reason is kept until the peer joins.
+    /// Records why the peer is currently not in this key ceremony, unless a reason is already recorded. The reason is cleared if the peer
+    /// joins later.
     pub(crate) fn refuse(&mut self, why: &str) {
         self.rejection.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Whether the peer is done with the ceremony, so that this node need not stay online for it.
+    /// Whether this node can leave the key ceremony without waiting any longer for this peer.
+    ///
+    /// - If this node has aborted the ceremony (`is_failed`), the peer must know of the abort, or have no stream open on which this node
+    ///   could tell it.
+    /// - Otherwise the peer must have finished. If it is still connected, it must also know that this node has finished.
     pub(crate) fn has_finished(&self, is_failed: bool) -> bool {
         if is_failed {
             self.knows_our_abort || self.reports.is_none()

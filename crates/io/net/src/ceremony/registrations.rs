@@ -1,6 +1,8 @@
-//! Exchanges a cluster's updated builder registrations during a ceremony that changes the cluster (docs/protocol/registrations.md).
+//! During a key ceremony that changes the cluster, exchanges the builder registrations that have replaced those in the cluster lock
+//! (docs/protocol/registrations.md).
 //!
-//! This protocol is separate from the ceremony's messages, so that Charon and earlier releases can take part without it.
+//! The exchange has its own libp2p protocol. So peers that do not support it can still take part in the ceremony: Charon (Obol's
+//! distributed validator client) and earlier Phalanx releases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +30,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// request can look like a temporary stream failure, and would be retried in vain.
 const ATTEMPTS: usize = 3;
 
-/// The client and server of the protocol that exchanges updated builder registrations.
+/// The client and server with which a key ceremony's participants exchange the builder registrations that have replaced those in the
+/// cluster lock, as after a fee recipient change.
 pub(crate) struct RegistrationExchange {
     pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) control: Control,

@@ -27,8 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(62);
 /// Maximum number of Pedersen DKG messages in flight to one peer, far below the peer's stream limit. Each such message is for one
 /// validator, and parallel messages may arrive in any order.
 ///
-/// Charon, the other distributed validator client that can take part, handles one validator at a time. So a Charon peer is only sent a
-/// validator's messages once it has finished the previous validator.
+/// Charon, the other distributed validator client that can take part, handles one validator at a time. So a Charon peer is sent the
+/// messages for the next validator only after that peer has finished the previous validator.
 const PARALLEL: usize = 32;
 /// Maximum size, in bytes, of the response in which a peer returns its signature over one of this node's broadcasts.
 const MAX_RESPONSE_BYTES: usize = 1 << 10;
@@ -75,8 +75,8 @@ impl CeremonySender {
         self.0.tasks.spawn_on(delivery, &self.0.runtime);
     }
 
-    /// Cancels the delivery of the previous message with the same recipient, channel and subject as `outgoing`. Stores `cancel`, so that
-    /// the next such message can cancel `outgoing` in turn.
+    /// Cancels the delivery of the previous message with the same recipient, message type (`channel`) and topic (`subject`) as `outgoing`.
+    /// Stores `cancel`, so that the next such message can cancel `outgoing` in turn.
     fn cancel_previous(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
         let subject = (outgoing.to, outgoing.channel, outgoing.subject);
         let mut in_flight = self.0.in_flight.lock();

@@ -22,9 +22,10 @@ pub(crate) use server::{BURST, PER_SECOND, SyncServer};
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/charon/dkg/sync/1.0.0/");
 
-/// Maximum size of a sync message, in bytes. Honest ones have a few hundred.
+/// Maximum size, in bytes, of a key ceremony progress report or the response to one. An honest peer's messages take a few hundred bytes.
 const MAX_MESSAGE: usize = 64 << 10;
-/// The maximum length of an error message, in characters. `NICKNAME` is the same limit for a nickname.
+/// Length limits, in characters, for text exchanged during a key ceremony. `ERROR` limits the reason for an abort or a rejection, and
+/// `NICKNAME` limits a peer's nickname and version.
 const ERROR: usize = 512;
 const NICKNAME: usize = 32;
 
@@ -38,7 +39,7 @@ pub(crate) struct LocalStatus {
     pub(crate) step: u64,
     /// Why this node has aborted the ceremony.
     pub(crate) abort_reason: Option<String>,
-    /// Whether this node is done and about to leave.
+    /// Whether this node has finished or aborted the key ceremony, and is about to disconnect from the other participants.
     pub(crate) is_leaving: bool,
 }
 

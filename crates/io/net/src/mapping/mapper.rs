@@ -15,7 +15,8 @@ use super::router::Router;
 use super::{ATTEMPT, Mapping, TIMEOUT};
 use crate::address::{Transport, is_public_ip};
 
-/// How often the node checks that its mapping still exists. A router forgets it on restart, and the ISP may change the public address.
+/// How often the node checks that the router still forwards its P2P port. A router forgets port mappings on restart, and the ISP may change
+/// the public address.
 const CHECK: Duration = Duration::from_secs(20);
 /// The initial retry delay while no router maps the port, and the minimum interval between checks of an existing mapping. Retries back off
 /// up to `MAX_BACKOFF`. They are needed because the router may start later than the node after a power cut.

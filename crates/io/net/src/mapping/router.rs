@@ -49,8 +49,8 @@ impl Router {
         }
     }
 
-    /// Returns true if this WAN connection of the router is down or has a private address. The router may have another WAN connection that
-    /// is the real uplink.
+    /// Returns true if the internet (WAN) connection that this `Router` stands for is down or has a private address. A UPnP device may
+    /// offer several connections, each as its own `Router`, so the others should then be preferred. Always false for NAT-PMP and PCP.
     pub(super) async fn is_second_choice(&self) -> bool {
         match &self.protocol {
             Protocol::Upnp(service) => service.is_second_choice().await,

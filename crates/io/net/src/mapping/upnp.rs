@@ -25,7 +25,7 @@ const SEARCHES: [&[&str]; 2] = [
 const GATEWAY_DEVICE_1: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:1";
 /// How long to wait for responses in each search round. The search allows a router to delay its response by one second.
 const SEARCH: Duration = Duration::from_millis(1400);
-/// The timeout of a UPnP request. `MAX_BYTES` limits the size of the response.
+/// The limits for one UPnP request: its timeout (`TIMEOUT`), and the maximum size of its response in bytes (`MAX_BYTES`).
 const TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_BYTES: usize = 256 << 10;
 /// Maximum number of device descriptions fetched per search, and of services tried per description.

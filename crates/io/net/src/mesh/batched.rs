@@ -41,8 +41,8 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Batched<C> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
 
-    /// Does nothing, so that several Yamux frames go out in one write. Yamux reads once it has nothing left to write, so the buffer is
-    /// instead flushed by the next read that would block.
+    /// Does nothing, so that several Yamux frames go out in one write. Instead, `poll_read` flushes the buffer whenever a read would block.
+    /// That is soon enough, because Yamux always reads once it has nothing left to write.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

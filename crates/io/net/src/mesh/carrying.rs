@@ -19,11 +19,11 @@ use crate::streams::Inbound;
 use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long to stay connected to a peer from outside the cluster after the last task that involves it has ended. An example is a joining
+/// How long to stay connected to a non-member of the cluster after the last task that involves it has ended. An example is a joining
 /// operator after a key ceremony.
 ///
-/// That peer may reach the other operators through this node's relay. If this node finishes the ceremony first, it still has to relay the
-/// peer's final messages.
+/// That operator's traffic to the other operators may be relayed by this node. If this node finishes the ceremony first, it still has to
+/// relay the final messages.
 const LINGER: Duration = Duration::from_secs(2);
 
 impl Driver {
@@ -94,8 +94,11 @@ impl Driver {
         Ok(inbound)
     }
 
-    /// Removes the subprotocols (side channels on this host's connections) that have shut down. Schedules the disconnection of each guest
-    /// (a peer from outside the cluster) that belongs to no remaining subprotocol.
+    /// Removes the subprotocols that have shut down. A subprotocol is a side channel on this host's connections, for a task such as a key
+    /// ceremony.
+    ///
+    /// Peers from outside the cluster are connected only for such tasks. Those that take part in no remaining one are scheduled for
+    /// disconnection.
     pub(super) fn close_subprotocols(&mut self) {
         for subprotocol in self.subprotocols.extract_if(.., |subprotocol| subprotocol.shutdown.is_cancelled())
         {
@@ -138,16 +141,19 @@ impl Driver {
         &self.swarm.behaviour().gate.visitors
     }
 
-    /// Closes the visitor connections that have reached their time limit, and also `replaced` if given. A visitor is a node that connects
-    /// briefly to ask whether its cluster lock has been replaced.
+    /// Closes the visitor connections that have reached their time limit. A visitor is a node that connects briefly to ask whether the
+    /// cluster has a newer cluster lock. Also closes `replaced`, if given: the oldest connection of a visitor that has opened too many.
     pub(super) fn end_visits(&mut self, replaced: Option<ConnectionId>) {
         for connection in self.visitors().take_ended(Instant::now()).into_iter().chain(replaced) {
             self.swarm.close_connection(connection);
         }
     }
 
-    /// Updates the watch channels that list the connected peers and their session numbers. The node's channel lists only cluster peers.
-    /// Each task that borrows the connections (a subprotocol), such as a key ceremony, has a channel that lists its own participants.
+    /// Updates the watch channels that list the connected peers. Each peer is listed with its session number, which changes when messages
+    /// to it may have been lost, as after a reconnect.
+    ///
+    /// The node's channel lists only cluster peers. Each other task that uses the node's connections, such as a key ceremony, has a channel
+    /// that lists its own participants.
     pub(super) fn show_sessions(&self) {
         let replace =
             |shown: &mut ConnectedPeers, now: ConnectedPeers| std::mem::replace(shown, now) != *shown;

@@ -56,7 +56,7 @@ pub(crate) struct Driver {
     /// The redial schedule for direct TCP connections. `quic` is the same for QUIC.
     pub(super) tcp: Redial<PeerIndex>,
     pub(super) quic: Redial<PeerIndex>,
-    /// The schedule of relayed dials to peers that have no connection at all.
+    /// When to next dial each disconnected peer through a libp2p circuit relay.
     pub(super) circuits: Redial<PeerIndex>,
     /// The dial schedule for backup connections. A peer that is connected only through one relay is also dialled through a second relay.
     pub(super) spares: Redial<PeerIndex>,
@@ -117,7 +117,8 @@ pub(super) enum DialRoute {
 /// Maximum backoff between relayed dials of one peer.
 const CIRCUIT_CAP: Duration = Duration::from_secs(15);
 
-/// Maximum backoff between direct dials of a peer during `Limits::eager_start`.
+/// Maximum backoff between direct dials of a peer just after startup, when the node redials quickly. `Limits::eager_start` sets the length
+/// of that period.
 const EAGER_DIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// For this long after startup, failed dials through relays are retried at a short, fixed interval instead of with exponential backoff. The
 /// same period for direct dials (`Limits::eager_start`) is longer, because they are not subject to a relay's rate limits.
@@ -455,7 +456,7 @@ impl Driver {
         self.remove_link(peer, id, connection);
     }
 
-    /// Removes a connection from the peer's links, so that no more cluster messages are sent on it.
+    /// Removes `connection` from this node's list of connections to the peer, so that no more cluster messages are sent on it.
     pub(super) fn remove_link(&mut self, peer: PeerIndex, id: PeerId, connection: ConnectionId) {
         let Some(link) = self.connections.get_mut(&peer).and_then(|links| links.remove(connection)) else {
             return;

@@ -12,9 +12,11 @@ use super::driver::{AVOID_FOR, Driver};
 use super::sightings::Sighting;
 use crate::config::{Purpose, announced_shares};
 
-/// How long to stop dialling an address at which the wrong process responded with the peer's ID, such as that operator's key ceremony.
-/// Applies just after startup (`Limits::eager_start`). It is short because all nodes restart together after a cluster change, so the right
-/// process should soon be listening there.
+/// How long to avoid an address after dialling it reached the wrong process. An operator's node and their key ceremony process share one
+/// peer ID, so a dial can reach either.
+///
+/// This value applies just after startup (`Limits::eager_start`). It is short because all nodes restart together after a cluster change, so
+/// the right process should soon be listening there.
 const EAGER_AVOID_FOR: Duration = Duration::from_millis(200);
 
 impl Driver {

@@ -20,7 +20,8 @@ pub(super) enum Route {
     Through(PeerId),
 }
 
-/// Whether this node is pinging a connection.
+/// Whether pings on a connection are running or suspended. They can be suspended while incoming messages already show that the connection
+/// is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pinging {
     Continuously,
@@ -29,7 +30,8 @@ enum Pinging {
     Once,
     /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
-    /// Pings are still suspended, but are due to resume, because there are signs that the connection has failed.
+    /// Pings need to be restarted. They were suspended while incoming messages showed that the connection was alive, but there are now
+    /// signs that it has failed.
     Doubted,
 }
 
@@ -43,8 +45,8 @@ pub(super) struct Link {
     /// When a ping or a message last showed that the connection works. `None` if the peer does not support pings.
     pub(super) last_alive: Option<Instant>,
     pinging: Pinging,
-    /// When the latest message arrived on one of the connection's shared streams, the long-lived streams that each carry many small
-    /// messages.
+    /// When the latest message arrived on one of this connection's long-lived streams. Messages that have a stream of their own do not
+    /// count.
     last_message: Option<Instant>,
     /// The time at which the peer last opened a stream on this connection, counting only streams that have delivered a message. The
     /// connection with the latest such time is the one that the peer currently sends on.
@@ -54,7 +56,8 @@ pub(super) struct Link {
     pub(super) remote: Multiaddr,
     /// True if this node dialled the connection.
     pub(super) is_dialled: bool,
-    /// True if the connection's local port is this node's listen port.
+    /// True if the connection's local port is this node's listen port. Only then does the port that the peer observes show where NAT maps
+    /// the listen port.
     pub(super) is_own_port: bool,
     /// True if the connection proves that this node's port is reachable from another network.
     pub(super) shows_open_port: bool,
@@ -62,8 +65,8 @@ pub(super) struct Link {
     pub(super) sighting: Option<Sighting>,
     /// True if the peer offers to act as a relay on this connection.
     pub(super) relays: bool,
-    /// True once the peer's identify message has shown that the remote host has a compatible `Purpose`. For example, both hosts run the
-    /// same cluster, or both run a key ceremony.
+    /// True once the peer's libp2p identify message has shown that the remote process is doing the same job as this one, or a compatible
+    /// one (`Purpose`). For example, both are nodes of the same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
     /// True if messages to the peer may be in flight on this connection, so that they must be resent if it stalls. Set when the connection
     /// is chosen for sending, and cleared once those messages are resent on another one.
@@ -114,25 +117,27 @@ impl Link {
         }
     }
 
-    /// Marks the connection as possibly broken, after signs that sending has failed. Pings are suspended while the peer's messages keep
-    /// arriving, and this makes them resume. Does nothing if pings are not suspended.
+    /// Marks the connection as possibly broken, after signs that sending has failed. This applies only if pings are suspended, which
+    /// happens while the peer's messages keep arriving. Otherwise it does nothing.
     ///
-    /// Also resets `last_alive` to the time of the last successful ping, because incoming messages do not prove that sending works.
+    /// Pings then resume. The time when the connection was last known to work (`last_alive`) goes back to the last successful ping, because
+    /// incoming messages do not prove that sending works.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
         }
     }
 
-    /// Returns true if a ping response is overdue. The connection is only closed much later, because a saturated uplink looks the same.
+    /// Returns true if a ping response is overdue. The connection is only closed much later, because the cause may be a saturated uplink
+    /// rather than a dead connection.
     pub(super) fn is_late(&self, now: Instant, limits: &Limits) -> bool {
         self.last_alive
             .is_some_and(|last_alive| now > last_alive + limits.ping_interval + limits.ping_lateness)
     }
 }
 
-/// A connection to a peer whose key shares are older or newer than this node's. It serves only the recovery protocol, and carries no
-/// cluster messages.
+/// A connection to a peer whose key shares differ from this node's, because one of the two missed a resharing. It carries no duty messages,
+/// and only lets the outdated node learn that its shares have been replaced.
 pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
     /// Identifies the key shares of the node at the other end of this connection. It is the first 8 bytes of a hash of the public key
@@ -151,18 +156,18 @@ pub(super) struct Links {
     pub(super) all: Vec<Link>,
     chosen: Option<(ConnectionId, Route)>,
     /// When the current session with the peer started. A new session starts whenever messages may have been lost, for example after a
-    /// reconnect, and makes senders retry.
+    /// reconnect. The tasks that send to the peer then resend their recent messages.
     session: Option<Instant>,
 }
 
-/// Why a peer gets a new session number. A new number signals that earlier messages to the peer may be lost, so the sending tasks retry,
-/// and the engine resends what is still needed.
+/// Why a new session with a peer starts. A session is a period in which no message to the peer is suspected to be lost. When a new one
+/// starts, the sending tasks retry, and the duty engine resends the messages that are still needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewSession {
     /// The peer has connected for the first time, or has reconnected. It may have restarted in between, and lost the messages sent earlier.
     Connected,
-    /// A connection that carried messages to the peer has an overdue ping, while another connection works. Messages may be stuck on the
-    /// first one, so they must be resent.
+    /// Messages may be stuck on a connection whose ping response is overdue. Another connection to the same peer works, so they are resent
+    /// on that one, as after a reconnect.
     Stuck,
 }
 
@@ -176,8 +181,8 @@ impl Links {
         self.all.iter().find(|link| self.chosen == Some((link.id, link.route)))
     }
 
-    /// Removes a connection. If it carried messages and its pings were failing, those messages may have been lost. The session with the
-    /// peer then ends, so that senders retry in a new session.
+    /// Removes a connection. If this node sent messages on it and its pings were failing, those messages may have been lost. The peer is
+    /// then treated as having reconnected, so that they are resent.
     pub(super) fn remove(&mut self, id: ConnectionId) -> Option<Link> {
         let link = self.all.extract_if(.., |link| link.id == id).next()?;
         if link.is_used && link.failed_pings > 0 {
@@ -186,8 +191,10 @@ impl Links {
         Some(link)
     }
 
-    /// Handles a connection that turned out to lead to a node with the peer's ID but different key shares. If messages may have been sent
-    /// on it, makes senders retry them.
+    /// Treats any messages sent on connection `id` as lost, so that they are resent as after a reconnect.
+    ///
+    /// Call this if the connection turns out to lead to the wrong node: one with the peer's ID but another set of key shares, as an
+    /// operator may run after a resharing.
     pub(super) fn distrust(&mut self, id: ConnectionId) {
         if self.all.iter().any(|link| link.id == id && link.is_used) {
             self.end_session();
@@ -208,10 +215,10 @@ impl Links {
     /// 2. Direct rather than relayed.
     /// 3. TCP rather than QUIC. TCP runs in the kernel, which also reports immediately when the peer's process exits.
     /// 4. The same route as before, so that messages keep using a relay while it works.
-    /// 5. A new connection, because a restarted peer's old ones are dead.
+    /// 5. Newly opened. The peer may have restarted, in which case its older connections are dead.
     ///
-    /// A connection does not count as new if it opened within `Limits::same_session` of the last `Some` result. Both sides have then just
-    /// dialled at once, and keeping the chosen connection means that only one has to be monitored.
+    /// Criterion 5 ignores a connection opened within `Limits::same_session` of the last `Some` result. That only means that both sides
+    /// dialled at once. Staying on the current connection then leaves just one to monitor.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
         let is_new =
@@ -298,8 +305,9 @@ impl Links {
 
     /// Records when the latest message arrived on each connection.
     ///
-    /// If the peer stops sending on a connection that this node uses, and switches to another, it has found the first one broken. A proxy
-    /// can hide such a one-way failure from TCP. So this node resumes pinging all connections except the one that the peer switched to.
+    /// If the peer moves its traffic away from a connection that this node sends on, it has found that connection broken. TCP may not
+    /// notice, because a proxy can hide a one-way failure. So this node resumes any suspended pings, to test all connections except the one
+    /// that the peer now uses.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {

@@ -22,8 +22,11 @@ use super::batched::Batched;
 use crate::class::OLD_PRIORITIES;
 use crate::multiplexer::{Connection, Window, Yamux};
 
-/// The offset of a protocol name's first byte in a stream. It follows `/multistream/1.0.0`, a line feed, and the length prefixes of that
-/// line and of the name.
+/// The stream offset of the protocol name's first byte. It follows a length byte, the 19 bytes of `/multistream/1.0.0\n`, and the name's
+/// length byte.
+///
+/// libp2p rejects the name `charon/priority/2.0.0` because it has no leading slash. So for that name, this byte is changed from `c` to `/`
+/// when reading, and back to `c` when writing.
 const PLACE: usize = 21;
 /// The first byte of `charon/priority/2.0.0`, the old name of Charon's priority protocol. libp2p rejects names without a leading slash, so
 /// this byte is replaced with `/` before libp2p reads the name.
@@ -38,8 +41,8 @@ pub(super) struct Multiplexer(pub(super) Yamux);
 /// name is translated to and from `/haron/priority/2.0.0`, which has the same length.
 pub(super) struct Muxer<M> {
     inner: M,
-    /// For a QUIC connection, a guard that counts the connection's whole receive window against the limit on bytes buffered for this peer.
-    /// QUIC's bytes are not counted as they arrive, so the maximum is charged up front. `None` for other connections.
+    /// Counts a QUIC connection against the peer's quota of buffered bytes, until dropped. The quota does not track QUIC's actual buffer
+    /// use, so this reserves the worst case: the whole receive window. `None` for other transports.
     _window: Option<Window>,
 }
 
@@ -53,8 +56,8 @@ impl<M> Muxer<M> {
     }
 }
 
-/// A stream that translates one protocol name during negotiation, because libp2p requires a leading slash. Reads turn
-/// `charon/priority/2.0.0` into `/haron/priority/2.0.0`, and writes turn it back.
+/// A stream that lets libp2p negotiate `charon/priority/2.0.0`, although libp2p requires a leading slash. Reads overwrite the `c` with `/`,
+/// which gives `/haron/priority/2.0.0` and keeps the length prefix valid. Writes restore the `c`.
 pub(super) struct Substream<S> {
     inner: S,
     /// The number of bytes read so far, used to find the first byte of the protocol name in the stream's header. That byte may have to be

@@ -1,8 +1,8 @@
-//! The part of the [`Driver`] that keeps *recovery links*: connections to nodes whose key shares are older or newer than this node's
-//! (docs/protocol/recovery.md).
+//! The part of the libp2p swarm's event loop ([`Driver`]) that keeps *recovery links*: connections to nodes whose key shares differ from
+//! this node's, because one of the two missed a resharing (docs/protocol/recovery.md).
 //!
-//! A recovery link carries no duty messages. It lets the outdated node learn that its key shares have expired. Either side may need the
-//! link, because NAT may prevent dialling in the other direction.
+//! A recovery link carries no duty messages. It lets the outdated node learn that its key shares have been replaced. Either side may need
+//! the link, because NAT may prevent dialling in the other direction.
 
 use std::time::Duration;
 
@@ -17,11 +17,10 @@ use super::links::RecoveryLink;
 /// outdated node learns that its shares have expired. The time is long enough to transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Maximum lifetime of a connection to a peer's second node, while its regular node is connected too. After a resharing, an operator may
-/// run one node with the old key shares and one with the new. Both use the same libp2p peer ID.
+/// How long to stay connected to a peer's node that has another set of key shares, while the peer's regular node is connected too. An
+/// operator may run both after a resharing.
 ///
-/// The time is short because this node also relays traffic between peers, addressed by peer ID. While both nodes are connected, that
-/// traffic could reach the wrong one.
+/// The time is short because both nodes have the same libp2p peer ID. Traffic that this node relays to that ID could reach the wrong one.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -64,13 +63,11 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that a node of `peer` uses a different set of key shares than this node. `shares` is the hash of that set.
+    /// Records that the operator `peer` runs a node whose set of key shares differs from ours, as can happen after a resharing. `shares` is
+    /// the hash of that set. It is stored in:
     ///
-    /// After a resharing, an operator may run two nodes, one with the old shares and one with the new. So there are two cases:
-    ///
-    /// - The peer is also connected with the same set as ours. It still counts as a cluster member, and the hash goes into
-    ///   `OtherShares::beside`.
-    /// - The peer is connected only with the other set. The hash goes into `OtherShares::instead`.
+    /// - `OtherShares::beside` if the operator also has a connected node with our set, and so still counts as a cluster member;
+    /// - `OtherShares::instead` otherwise.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -82,7 +79,7 @@ impl Driver {
     /// Closes the recovery links that have reached their time limit. A recovery link connects two nodes with different sets of key shares,
     /// so that the outdated one can learn that its shares have expired.
     ///
-    /// Also updates, for each linked peer, the record of whether it runs those other shares in addition to our set or instead of it.
+    /// Also records, for each peer with such a link, whether its operator has a second node connected that does use our set of key shares.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {

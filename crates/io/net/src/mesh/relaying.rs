@@ -65,7 +65,8 @@ impl Driver {
         self.swarm.behaviour_mut().gate.allow_relays(self.relays.configured());
     }
 
-    /// Starts the relay work that is due: dials relays, requests reservations, and dials peers through relays.
+    /// Starts the libp2p circuit relay work that is due: dials relays, asks them to accept connections for this node (a reservation), and
+    /// dials peers through relays.
     pub(super) fn relay_due(&mut self, now: Instant) {
         let dials = self.relays.take_dials(now).into_iter();
         for (id, addresses) in dials.filter(|(_, addresses)| !addresses.is_empty()) {
@@ -119,7 +120,8 @@ impl Driver {
         self.usable_relays().into_iter().find(|(id, _)| *id == relay).map(|(_, address)| address)
     }
 
-    /// Requests reservations at the peers that act as relays, if some peer has no direct connection and may need them to reach this node.
+    /// Asks the peers that act as libp2p circuit relays to accept connections for this node (a reservation). Does nothing if all peers are
+    /// connected directly, because none of them then needs a relay to reach this node.
     pub(super) fn reserve_at_peers(&mut self) {
         if self.members.all().into_iter().all(|peer| self.is_direct(peer)) {
             return;

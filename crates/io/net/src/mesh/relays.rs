@@ -40,7 +40,7 @@ pub(crate) struct Relays {
     /// The libp2p listeners through which peers can reach this node via a relay, each with that relay's peer ID. A listener exists from
     /// when this node requests a reservation at the relay until the reservation is rejected or ends.
     listeners: Vec<(ListenerId, PeerId)>,
-    /// When each reservation was accepted or renewed.
+    /// When each relay last accepted or renewed this node's circuit relay reservation, which lets peers reach this node through that relay.
     accepted: BTreeMap<PeerId, Instant>,
     /// Addresses that are not dialled for a while, because a different node responds there.
     avoided: Vec<(Multiaddr, Instant)>,
@@ -90,7 +90,7 @@ impl Relays {
         due.map(|due| *due = now + REMIND_EVERY).is_some()
     }
 
-    /// The configured relays.
+    /// Returns the peer IDs of the configured relays. A relay that is configured by URL is included once its lookup has succeeded.
     pub(crate) fn configured(&self) -> BTreeSet<PeerId> {
         self.sources.values().map(|relay| relay.id).collect()
     }
@@ -118,7 +118,8 @@ impl Relays {
         self.dials.take_due(now).into_iter().map(addresses).collect()
     }
 
-    /// Records a new connection to a configured relay, and schedules a reservation request.
+    /// Records a new connection to a configured relay. Schedules a request for a circuit relay reservation, which lets peers reach this
+    /// node through that relay.
     pub(crate) fn connected(
         &mut self,
         id: PeerId,
@@ -208,7 +209,8 @@ impl Relays {
         !is_renewal || before.is_none_or(|before| now >= before + SHORTEST_RENEWAL)
     }
 
-    /// Handles a closed listener. If it belonged to a relay, whose reservation has thus ended or been rejected, returns that relay.
+    /// Handles a closed libp2p listener. If it was listening for connections through a relay, that relay has rejected or stopped accepting
+    /// connections for this node, and its peer ID is returned. Returns `None` for other listeners.
     pub(crate) fn listener_closed(&mut self, listener: ListenerId, now: Instant) -> Option<PeerId> {
         let position = self.listeners.iter().position(|(known, _)| *known == listener)?;
         let (_, id) = self.listeners.swap_remove(position);

@@ -1,7 +1,7 @@
 //! Per-peer quotas on received but unread bytes, across all streams and connections.
 //!
-//! When a peer exceeds its quota, the stream that buffers the most is reset, and the connection stays open. The peer may not be at fault,
-//! because it may be relaying a circuit for someone else. Pausing reads instead would delay the consensus votes behind that stream.
+//! When a peer exceeds its quota, its stream with the most unread bytes is reset. The connection stays open, because the peer may only be
+//! relaying someone else's traffic. Just pausing reads would also delay the consensus messages on the connection's other streams.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -53,7 +53,8 @@ pub(crate) struct Quota(Arc<Mutex<Account>>);
 #[derive(Default)]
 struct Account {
     limit: usize,
-    /// The total of all streams' unread bytes and all reserved receive windows.
+    /// The bytes that count against this peer's quota: the unread bytes of its Yamux streams, plus the whole receive windows of its QUIC
+    /// connections.
     held: usize,
     windows: usize,
     /// The peer's ID, for logging a warning when the peer exceeds its quota. Set to `None` afterwards, so that the warning is logged only
@@ -84,8 +85,8 @@ struct Link {
     keys: BTreeMap<u32, u64>,
     /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The number of data bytes in the frame that has just opened an inbound stream. They count towards the peer's quota of unread bytes,
-    /// and are held here until the new stream is registered.
+    /// The payload size, in bytes, of the Yamux frame that has just opened an inbound stream. Unread bytes are counted per stream, but this
+    /// stream has no counter yet. The size is held here until it does, and only then counts towards the peer's quota.
     opening: usize,
     /// True if the last write to the socket would have blocked.
     is_blocked: bool,
@@ -145,8 +146,10 @@ impl Account {
         self.release(stream.bytes);
     }
 
-    /// Frees buffer space when the peer is over its limit of unread bytes, by resetting its open stream with the most unread bytes. Does
-    /// nothing if streams that were already dropped or reset hold at least as many bytes, because those will be freed soon.
+    /// Frees buffer space when the peer is over its limit of unread bytes, by resetting its open stream with the most unread bytes.
+    ///
+    /// Streams that were already dropped or reset will free their bytes soon. So no stream is reset if those hold at least as many bytes in
+    /// total as the largest open stream.
     fn make_room(&mut self) {
         let ended: usize =
             self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
@@ -166,10 +169,10 @@ impl Quota {
         Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
 
-    /// Reserves `bytes` of the peer's quota of received but unread bytes, to cover a connection's whole receive window. This is for
-    /// connections such as QUIC, whose own flow control limits their unread bytes.
+    /// Counts a QUIC connection's whole receive window, `bytes`, against the peer's limit on unread bytes, until the returned guard is
+    /// dropped. QUIC's flow control ensures that the connection never buffers more than that.
     ///
-    /// Returns `None` if all reserved windows together would exceed three quarters of the quota. That leaves room for the peer's other
+    /// Returns `None` if all such windows together would exceed three quarters of the limit. That leaves room for the peer's other
     /// connections.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
@@ -188,8 +191,8 @@ impl Quota {
         Share { quota: self.clone(), key }
     }
 
-    /// Records that the application has read `bytes` bytes from the stream `key`. A Yamux frame stops counting against the peer's limit of
-    /// unread bytes only once all of it has been read.
+    /// Records that the application has read `bytes` bytes from the stream `key`, which frees part of the quota on data buffered for this
+    /// peer. A Yamux frame's bytes are freed only once all of the frame has been read.
     pub(super) fn note_read(&self, key: u64, bytes: usize) {
         let mut account = self.0.lock();
         let Some(stream) = account.streams.get_mut(&key) else { return };
@@ -264,8 +267,8 @@ impl Share {
         key
     }
 
-    /// Records a complete frame with `length` bytes of data. Data for an unknown stream is not counted, because the multiplexer discards
-    /// it.
+    /// Counts a fully received frame with `length` bytes of data against the peer's quota of unread bytes. `number` is the frame's Yamux
+    /// stream ID, and `opens_stream` is its SYN flag. Data for an unknown stream is not counted, because the multiplexer discards it.
     pub(super) fn note_frame(&self, number: u32, opens_stream: bool, length: usize) {
         let mut account = self.quota.0.lock();
         let Some(link) = account.connections.get_mut(&self.key) else { return };
@@ -276,7 +279,7 @@ impl Share {
         }
     }
 
-    /// Returns `Ready` once the peer is within its quota, so that the connection may read another frame.
+    /// Returns `Ready` once the peer is within its quota of received but unread bytes, so that the connection may read another frame.
     pub(super) fn poll_room(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut account = self.quota.0.lock();
         if account.held <= account.limit {
@@ -291,11 +294,11 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Runs `work`, which polls the Yamux connection, and then frees the peer's quota of unread bytes for streams that were dropped or
-    /// reset before this call.
+    /// Runs `work`, which polls the Yamux connection. Then stops counting the unread bytes of previously dropped or reset streams against
+    /// the peer's quota.
     ///
-    /// The quota is freed only if `work` returns `Pending` and no socket write is blocked. Otherwise Yamux may still be buffering those
-    /// streams' data, so a later call frees it.
+    /// Yamux buffers those bytes until it has sent the streams' closing frames. So they are released only if `work` returns `Pending` and
+    /// the socket is not blocked. Otherwise a later call releases them.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

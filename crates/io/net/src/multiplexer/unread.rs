@@ -22,7 +22,8 @@ const HEAD: usize = 12;
 const DATA: u8 = 0;
 const SYN: u8 = 1;
 
-/// A stream whose unread frames count against the peer's quota. If it is reset for exceeding the quota, all further I/O fails.
+/// A Yamux stream whose received data counts against the limit on bytes buffered for its peer, until the data is read. If the stream is
+/// reset because the peer exceeds that limit, all further I/O fails.
 pub(crate) struct Stream {
     slot: Slot,
     quota: Quota,
@@ -103,7 +104,8 @@ impl AsyncWrite for Stream {
 pub(super) struct Metered<C> {
     socket: C,
     share: Arc<Share>,
-    /// The header of the frame that is being received. `arrived` counts how many bytes of that frame have been received so far.
+    /// The state of the Yamux frame that is being received: `head` is its header, and `arrived` counts its bytes so far, including the
+    /// header.
     head: [u8; HEAD],
     arrived: usize,
 }

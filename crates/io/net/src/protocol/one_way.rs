@@ -37,8 +37,8 @@ pub(crate) async fn receive_consensus(
     Ok(())
 }
 
-/// Returns true if only Phalanx nodes exchange partial signatures for this kind of duty, because other software has not finalised its type
-/// number or format (docs/protocol/wire.md 3.1).
+/// Returns true if only Phalanx nodes exchange partial signatures for this kind of duty. Other distributed validator clients have not
+/// finalised the duty's message format, or the number that identifies it on the wire (docs/protocol/wire.md 3.1).
 pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
     matches!(kind, DutyKind::Payload | DutyKind::BuilderRequests)
 }
@@ -72,7 +72,7 @@ pub(crate) async fn receive_partials(
     Ok(())
 }
 
-/// Decodes registrations and queues them for the node, which verifies them.
+/// Decodes the builder registrations that a peer sent, and queues them for the node, which verifies their signatures.
 pub(crate) async fn receive_registrations(
     decoder: &Decoder,
     from: PeerIndex,

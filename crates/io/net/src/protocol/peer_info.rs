@@ -28,7 +28,8 @@ use crate::peer_map::PeerMap;
 const SUITE_VERSION: &str = "v1.10.0";
 /// The name of this program in peer information.
 const CLIENT: &str = "phalanx";
-/// The initial backoff before querying a peer again after it reports that it cannot perform its duties. Usually it has just started.
+/// The initial backoff before requesting a peer's status again, after the peer did not respond or reported that it cannot perform its
+/// duties. Usually such a peer has just started.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The peer information that this node sends about itself. Clones share it.
@@ -127,7 +128,8 @@ pub(crate) struct PeerInfoClient {
     pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) local_info: LocalPeerInfo,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Notified to exchange peer info with the connected peers immediately, instead of at the next interval.
+    /// When this is notified, the node exchanges its version, cluster lock hash and status with the connected peers immediately, instead of
+    /// at the next interval.
     pub(crate) refresh_peer_info: Arc<Notify>,
     pub(crate) shutdown: CancellationToken,
 }

@@ -88,7 +88,8 @@ impl Exchange {
         of_slot.cloned().collect()
     }
 
-    /// Stores a peer's preference lists (versions, protocols and proposal types), and responds with this node's lists for the same slot.
+    /// Handles a peer's request in Charon's priority protocol, by which the nodes agree on the versions, protocols and proposal types to
+    /// use. Stores the peer's ranked lists of these, and responds with this node's lists for the slot that the request names.
     pub(crate) async fn receive(
         &self,
         decoder: &Decoder,

@@ -26,7 +26,7 @@ const MAX_PENDING: usize = 8;
 /// Why a peer gave no valid response when asked for the highest epochs and slot (the watermarks) that it has seen this node sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatermarkQueryError {
-    /// The peer does not support the libp2p protocol for these queries, for example because it runs Charon.
+    /// The peer does not support Phalanx's protocol for asking what it has seen this node sign, for example because it runs Charon.
     #[error("the peer does not support {}", Class::Watermarks.id())]
     Unsupported,
     /// The query timed out, the response was invalid, the connection failed, or too many queries to this peer were pending. The first two

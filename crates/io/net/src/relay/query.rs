@@ -18,11 +18,11 @@ use super::{RelayConfig, RelayInfo, RelaySource};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a relay's HTTP response.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
-/// How often a relay is polled for its address.
+/// How often a relay that is configured by URL is asked over HTTP for its current peer ID and libp2p addresses.
 const INTERVAL: Duration = Duration::from_secs(120);
 /// The backoff after the first failed lookup. It doubles up to `INTERVAL`.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-/// Minimum interval between warnings about a failing lookup.
+/// Minimum interval between warnings that a relay's peer ID and addresses cannot be fetched from its URL.
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
 /// A resolved relay source: its index in the configuration, and the relay's peer ID and addresses.

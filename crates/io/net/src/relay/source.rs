@@ -38,7 +38,8 @@ pub enum RelaySourceError {
 }
 
 impl RelaySource {
-    /// Returns true if this source is a multiaddr whose peer ID belongs to `key`.
+    /// Returns true if this relay is configured as a multiaddr whose peer ID belongs to `key`. Always false for a relay that is configured
+    /// by URL.
     pub fn is_node(&self, key: &NodePublicKey) -> bool {
         matches!(self, RelaySource::Address(address) if split(address).is_some_and(|(id, _)| id == peer_id(key)))
     }

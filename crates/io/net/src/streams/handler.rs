@@ -148,8 +148,9 @@ fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
     }
 }
 
-/// The inbound stream upgrade. It accepts any supported protocol, and waits while the peer is at its limit of open streams. Streams for a
-/// task that borrows the connection, such as a key ceremony, go to `Subprotocols::accept` instead, which has its own limits.
+/// Accepts an inbound stream with any supported protocol, as a libp2p `InboundUpgrade`. Waits while the peer is at its limit of open
+/// streams. Streams for another task that uses the node's connections, such as a key ceremony, go to `Subprotocols::accept` instead, which
+/// has its own limits.
 pub(crate) struct Accept {
     peer: PeerId,
     subprotocols: Subprotocols,

@@ -2,8 +2,10 @@
 //! key ceremony, that shares the node's connections.
 //!
 //! libp2p negotiates the same protocol ID, `PROTOCOL`, for all these streams. The opener then sends the subprotocol's name and the stream
-//! protocol that it wants, and the peer responds with one status byte. With a libp2p ID for each combination, identify would announce them
-//! all, and a few subprotocols would push its message over the peers' size limit.
+//! protocol that it wants, and the peer responds with one status byte.
+//!
+//! A single ID is used because libp2p's identify message lists every supported protocol ID. With one ID per name and protocol, a few
+//! subprotocols would push that message over the peers' size limit.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,8 +31,9 @@ const BUSY: u8 = 2;
 /// Maximum inbound streams per peer in one subprotocol, such as that of a key ceremony. A ceremony uses up to 32 parallel streams for
 /// per-validator messages, and a dozen for other messages.
 const SLOTS_PER_SUBPROTOCOL: usize = 48;
-/// Maximum inbound streams per peer, in total for all tasks that borrow the node's connections (subprotocols), such as key ceremonies. With
-/// the default of 128 for the node's own protocols (`Limits::streams_per_peer`), this stays below a QUIC connection's limit of 256 streams.
+/// Maximum inbound streams per peer, in total for all side channels on the node's connections, such as those of key ceremonies. The node's
+/// own protocols may use another 128 by default (`Limits::streams_per_peer`). The sum, 232, stays below a QUIC connection's limit of 256
+/// streams.
 const SLOTS_PER_PEER: usize = 104;
 /// Maximum number of outbound streams that are waiting for the peer to accept or reject them, per subprotocol and peer.
 const OPENING: usize = 16;
@@ -42,7 +45,8 @@ pub(crate) struct Subprotocols(Arc<Mutex<BTreeMap<String, Entrance>>>);
 
 struct Entrance {
     protocols: Vec<StreamProtocol>,
-    /// Each peer's stream limits: one semaphore for this subprotocol, and one shared by all subprotocols.
+    /// Each peer's limits on open streams: one semaphore for this subprotocol (a named group of streams, such as a key ceremony's), and one
+    /// shared by all subprotocols.
     slots: BTreeMap<PeerId, (Arc<Semaphore>, Arc<Semaphore>)>,
     inbound: mpsc::Sender<Inbound>,
 }
@@ -75,8 +79,8 @@ impl Subprotocols {
         self.0.lock().remove(name);
     }
 
-    /// Reads the name at the start of an inbound stream, and passes the stream to the task registered under that name, such as a key
-    /// ceremony. Rejects the stream if the name, protocol or peer is unknown.
+    /// Reads two names at the start of an inbound stream: that of a task, such as a key ceremony, and that of a libp2p protocol. Passes the
+    /// stream to that task. Rejects the stream if the task is unknown, or does not accept this protocol or peer.
     ///
     /// Also rejects it if the peer is at its limit of open streams. Waiting instead would hold up the streams that carry duty messages.
     pub(super) async fn accept(self, peer: PeerId, mut stream: Stream) -> io::Result<()> {

@@ -54,7 +54,8 @@ pub fn serve(
     std::thread::scope(|scope| workers.work(scope));
 }
 
-/// The broker's thread pool. All idle threads wait on the socket, and the kernel gives each request to one thread.
+/// The thread pool of the broker, which performs file operations for the sandboxed process. All idle threads wait on the socket, and the
+/// kernel gives each request to one thread.
 struct Workers<'a> {
     socket: &'a OwnedFd,
     broker: Broker<'a>,

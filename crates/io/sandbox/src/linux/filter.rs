@@ -1,5 +1,6 @@
-//! The seccomp filter. It allows the system calls that a node needs, and traps the rest to the `SIGSYS` handler. The handler forwards file
-//! operations to the broker, and makes most other calls fail. Starting a process is forbidden.
+//! The seccomp filter. It allows the system calls that a node needs, and traps the rest: the kernel runs the `SIGSYS` handler instead of
+//! the call. The handler forwards file operations to the broker, an unsandboxed process that checks and performs them, and makes most other
+//! calls fail. Starting a process is forbidden.
 //!
 //! The filter also traps `truncate`, `chmod`, `chown`, connections to named Unix sockets, and signals to other processes. It does so on
 //! every kernel, because Landlock restricts only some of these before Linux 7.1.

@@ -236,8 +236,9 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     call_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
-/// Creates a Unix socket whose other end is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind`
-/// except a stream socket.
+/// Emulates a trapped `socket` call by returning a Unix socket whose other end is closed. The sandboxed process may not connect to Unix
+/// sockets itself, so [`connect`] later replaces this placeholder with a connection made outside the sandbox. Refuses every `kind` except a
+/// stream socket.
 fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     let socket_type = (kind as u64) & SOCKET_TYPE_MASK;
     if socket_type != libc::SOCK_STREAM as u64 {

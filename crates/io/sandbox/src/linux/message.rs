@@ -21,22 +21,22 @@ pub(super) const OPEN: u32 = 1;
 pub(super) const DELETE: u32 = 2;
 /// Renames the request's first path to its second path.
 pub(super) const RENAME: u32 = 3;
-/// Creates a directory. The first argument is the mode.
+/// The operation code with which the sandboxed process asks to create a directory. The request carries the path and the mode.
 pub(super) const MAKE_DIRECTORY: u32 = 4;
 /// The broker operation for `fchmod`. The request carries the file descriptor, and its first argument is the new mode.
 pub(super) const SET_MODE: u32 = 5;
 /// Changes the owner of the attached file, or of the path if no file is attached. The arguments are the user and the group.
 pub(super) const SET_OWNER: u32 = 6;
-/// Connects to the Unix socket at the request's path.
+/// The operation code with which the sandboxed process asks for a connection to a Unix socket. The request carries the socket's path.
 pub(super) const CONNECT: u32 = 7;
 
 /// The file descriptors attached to a message, in order.
 pub(super) type Descriptors = [Option<OwnedFd>; 2];
 
-/// The size of the longest request: three 4-byte numbers and two paths.
+/// The size of the longest request for a file operation that the sandboxed process can send: three 4-byte numbers and two paths.
 pub(super) const MAX_BYTES: usize = 12 + 2 * libc::PATH_MAX as usize;
 
-/// Sends one message that consists of these parts, with at most two descriptors.
+/// Sends the concatenation of `parts` as one message on `socket`, and attaches `descriptors`, which may hold at most two file descriptors.
 pub(super) fn send(
     socket: &OwnedFd,
     parts: &[IoSlice<'_>],

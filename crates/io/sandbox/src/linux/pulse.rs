@@ -33,8 +33,11 @@ fn sigcont_only() -> libc::sigset_t {
     }
 }
 
-/// Blocks `SIGCONT`, which the parent process sends as a heartbeat (the pulse). The signal then stays pending for the watchdog thread,
-/// which suspends this process if the heartbeats stop. New threads inherit the signal mask.
+/// Blocks `SIGCONT` in this thread and in the threads that it later spawns, so that the signal stays pending until the watchdog thread
+/// takes it.
+///
+/// The parent process sends `SIGCONT` as a heartbeat (the *pulse*). If the parent is suspended, for example by Ctrl-Z, the watchdog
+/// suspends this process too, so that it does not appear healthy.
 pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &sigcont_only(), null_mut()) } {

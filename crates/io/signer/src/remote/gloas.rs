@@ -1,7 +1,8 @@
 //! Probes whether a remote signer supports the messages of the Gloas fork.
 //!
 //! The probe signs nothing. Its requests use a key that no signer holds, so a signer that understands a request responds that the key is
-//! unknown. But a signer may look up the key first, so its responses to real requests are also taken into account.
+//! unknown. But a signer that looks up the key first gives that response even to a message that it does not understand. So its responses to
+//! real signing requests are also taken into account.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,14 +22,15 @@ use super::connection::Reuse;
 use super::request::Request;
 use super::{RemoteSigner, SIGNATURE_MAX};
 
-/// The point at infinity, which is not a valid public key, so no signer can sign for it.
+/// The public key in the requests that test a signer's Gloas support. It is the point at infinity, which is not a valid public key, so no
+/// signer can sign for it.
 const NOBODY: PublicKeyBytes = infinity_key();
 
 /// The timeout for each probe request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The bytes of padding added to a test request, to check that a remote signer accepts requests as large as a Gloas execution payload. A
-/// real payload is sent to the signer in full, as JSON that is twice its binary size.
+/// The bytes of padding added to a test request, to check that a remote signer accepts requests as large as one that carries a Gloas
+/// execution payload. Such a request is large because it contains the full payload as JSON, which is twice the payload's binary size.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
 /// How long to skip the request size test after a remote signer has passed it. The test sends a request that is padded to the size of a
@@ -62,8 +64,7 @@ pub(super) struct Experience {
     /// The kinds of Gloas message that the signer has signed for a duty. A kind is removed if the signer later rejects it as unsupported or
     /// too large. Test requests do not count.
     signed: BTreeSet<&'static str>,
-    /// True if a probe (a set of test requests) has found that the signer supports Gloas, and the signer has not rejected a probe's
-    /// requests since.
+    /// Set when the signer passes the test requests for Gloas support. Cleared when it later rejects them.
     passes_probe: bool,
 }
 
@@ -120,8 +121,8 @@ impl RemoteSigner {
         self.gloas.lock().weigh(tested)
     }
 
-    /// Returns, for each Gloas message kind, the outcome of the latest signing request since the previous call. Test requests are not
-    /// included.
+    /// Returns, for each kind of Gloas message, whether the signer signed the latest request for a duty, or rejected it as unsupported or
+    /// too large. Covers only the requests since the previous call, and omits the dummy requests sent by `test_gloas`.
     pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
         std::mem::take(&mut self.gloas.lock().responses)
     }

@@ -13,7 +13,8 @@ use serde::{Serialize, Serializer};
 /// The body of a signing request.
 #[derive(Serialize)]
 pub(super) struct Request<'a> {
-    /// `None` for deposits, registrations and builder requests, which are valid in every fork.
+    /// The fork and genesis validators root that determine the signing domain. `None` for deposits, registrations and builder requests,
+    /// which are valid in every fork.
     #[serde(skip_serializing_if = "Option::is_none")]
     fork_info: Option<ForkInfo>,
     #[serde(rename = "signingRoot")]

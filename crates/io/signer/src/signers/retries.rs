@@ -15,13 +15,14 @@ use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// The name of this module in log filters and in the JSON log.
+/// The `tracing` target of this module's events, as it appears in log filters and in the JSON log. It is set explicitly, and differs from
+/// the module's path.
 const LOG_TARGET: &str = "signer::signers::pursuit";
 
-/// How long to wait for a signer before sending a hedged request. It is short because, from Gloas on, a block must be ready within three
-/// seconds.
+/// How long to wait for a signer before sending a hedged request: a second copy, while the first stays pending. It is short because, from
+/// Gloas on, a block must be ready within three seconds.
 ///
-/// This is also the minimum wait before a signer is marked as slow, which makes the node prefer other signers. That wait is
+/// The same value is the minimum wait before a signer is marked as slow, which makes the node prefer other signers. That wait is
 /// `max(HEDGE_AFTER, 1.5 * latency of the signer's last signature)`.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
@@ -41,12 +42,14 @@ pub(super) struct WatchedSigner {
     retrier: Retrier,
 }
 
-/// Notifications that a signature is delayed, so that another signer can be tried in parallel.
+/// Notifies the task that is waiting for a signature that its signer is slow or failing, so that it can try another signer in parallel.
 #[derive(Default)]
 pub(super) struct Delays {
-    /// Notified when a request's response is overdue.
+    /// Wakes the task that is waiting for the signature when the signer's response is overdue, so that it can try another signer in
+    /// parallel.
     pub(super) overdue: Notify,
-    /// Notified when a request has failed and is waiting to be retried.
+    /// Wakes the task that is waiting for the signature when a request to the signer has failed and will be retried, so that it can try
+    /// another signer meanwhile.
     pub(super) failed: Notify,
 }
 
@@ -167,8 +170,8 @@ pub(super) fn is_final(error: &SignerError) -> bool {
         )
 }
 
-/// Returns true for an authorization failure on a deposit, registration or exit. No duty is at stake, so the command reports the error
-/// immediately instead of retrying.
+/// Returns true if a remote signer responded with HTTP 401 or 403 to a request to sign a deposit, registration or exit. No duty is at
+/// stake, so the CLI command that asked for the signature reports the error immediately instead of retrying.
 fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
     matches!(error, SignerError::Failed { status: 401 | 403, .. })
         && matches!(

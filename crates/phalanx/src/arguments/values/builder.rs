@@ -15,7 +15,8 @@ const SEVERAL_ADDRESSES: &str = "this looks like several addresses. Put spaces b
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NamedBuilder(pub(crate) Builder);
 
-/// The builders given in a single argument, such as the lines of a file.
+/// The builders in one command-line argument, separated by whitespace. The argument may thus be the contents of a file with one builder per
+/// line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NamedBuilders(pub(crate) Vec<NamedBuilder>);
 

@@ -41,7 +41,8 @@ pub(crate) fn validator(text: &str) -> Result<Named, &'static str> {
     index.or_else(key).ok_or("expected a validator index, or a public key (0x and 96 hex digits)")
 }
 
-/// Parses a validator's public key, for a flag that has no access to the chain and so cannot resolve an index.
+/// Parses a validator's public key, and rejects a validator index. It is for flags whose value is used without a beacon node, which would
+/// be needed to resolve an index.
 pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> {
     match validator(text) {
         Ok(Named::Key(key)) => Ok(key.0),

@@ -29,7 +29,7 @@ pub(crate) struct Eth(pub(crate) u64);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WholeEth(pub(crate) u64);
 
-/// An amount stored in Gwei, for a flag whose default unit is Gwei.
+/// An amount in Gwei, parsed from a flag's value. A number without a unit means Gwei.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Gwei(pub(crate) u64);
 

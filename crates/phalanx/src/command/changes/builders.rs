@@ -13,7 +13,8 @@ pub(super) struct Review {
     pub(super) warnings: Vec<String>,
 }
 
-/// Creates a list of these builders, with a timestamp that supersedes the node's current list.
+/// Creates a new version of the cluster's list of block builders, containing `builders`. Its timestamp is later than that of the list
+/// stored in `data`, so that it counts as the newer version.
 pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> BuilderList {
     let after_present = store::builders::read(data).timestamp.saturating_add(1);
     BuilderList { timestamp: unix_now().max(after_present), builders }
@@ -37,11 +38,11 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
-/// Fails if two builders share a public key but have different trust limits. The limit, `trusted_gwei`, caps how much of a builder's
-/// promised but unenforced payment counts towards its bid.
+/// Fails if two builders share a public key but have different values of `trusted_gwei`. That limit caps how much of a builder's promised
+/// but unenforced payment counts towards its bid.
 ///
 /// A bid identifies its builder only by key, so the higher limit would apply to both builders. Operators would then approve a higher limit
-/// for one builder than the screen shows.
+/// for one builder than the approval prompt shows.
 fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
     for first in &list.builders {
         for second in &list.builders {

@@ -38,7 +38,8 @@ use crate::terminal;
 /// whose hash starts with the same digits.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
-/// A change that this node has checked and can execute. Includes the text to show to the operator.
+/// A suggested cluster change, such as a new fee recipient or operator, that this node has checked and can execute. Includes the text to
+/// show to the operator.
 #[derive(Default)]
 pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
@@ -57,7 +58,8 @@ pub(super) struct CheckedChange {
     /// - The departing operators together hold enough old key shares to reach the old threshold.
     /// - The threshold rises from 1, so each old share is still a full key.
     exposes_whole_keys: bool,
-    /// The signer for registrations or exits, if the change needs such signatures.
+    /// Signs with this node's key shares if the cluster change needs new builder registrations or voluntary exits. `None` for other
+    /// changes.
     signer: Option<ShareSigner>,
     /// The chain spec for signing exits.
     spec: Option<Spec>,
@@ -152,8 +154,8 @@ impl CheckedChange {
         }
     }
 
-    /// Prepares a change of fee recipient or gas limit for the operator's approval. The `Review` supplies the description and warnings to
-    /// show. Also loads the signer for this node's key shares, which will sign the new builder registrations.
+    /// Prepares a change of fee recipient or gas limit for the operator's approval, using the description and warnings in the `Review`
+    /// argument. Such a change needs newly signed builder registrations, so this also loads the signer for this node's key shares.
     pub(super) fn of_fees(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -226,7 +228,8 @@ impl CheckedChange {
         })
     }
 
-    /// Checks a change that needs a key ceremony, and describes its consequences.
+    /// Checks a cluster change that needs a key ceremony, such as a resharing, and describes its consequences for the operator. Fails if
+    /// the change is invalid, or if this node has to take part but is not ready.
     fn of_ceremony(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -416,11 +419,11 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Signs and stores the suggested cluster change in `entry`, after the operator has said yes to it. `new_suggestion` is the message
-    /// that suggests the change, and is given only if this operator is starting the change now.
+    /// Stores this operator's consent to the suggested cluster change in `entry`, after they have confirmed it.
     ///
-    /// If the change needs this operator's approval, stores a signed approval, with the partial signatures for any exits or registrations
-    /// in the change.
+    /// - If this operator is starting the change now, `new_suggestion` is the signed message that suggests it, and is stored.
+    /// - If this operator is among those who may approve the change, a signed approval is stored. It comes with the partial signatures for
+    ///   any exits or builder registrations in the change.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,

@@ -1,5 +1,5 @@
-//! The directory that holds an operator's exit files. An existing file is never replaced, because the operator may have encrypted it or
-//! given it to another user.
+//! The directory in which an operator keeps pre-signed voluntary exits, one file per validator. An existing file is never overwritten,
+//! since that would undo any encryption or change of file owner by the operator.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -19,7 +19,7 @@ use crate::errors::Help;
 /// The maximum size of an exit file that is read. An encrypted one is about a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
 
-/// What was found at the path of a validator's exit file.
+/// What was found at the path where a validator's pre-signed voluntary exit is stored.
 enum Found {
     Nothing,
     Plain(SignedVoluntaryExit),

@@ -37,7 +37,7 @@ pub(in crate::command) struct Progress<'a> {
     pub(in crate::command) next: Next<'a>,
 }
 
-/// The next step in collecting a cluster's exit files.
+/// The next step in obtaining pre-signed voluntary exits from the cluster and saving them as files.
 pub(in crate::command) enum Next<'a> {
     /// Nothing is left to do. The output directory has `held` pre-signed exits for this cluster. Any selected validator without one has no
     /// validator index yet, or is already exiting or exited.
@@ -97,7 +97,7 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     }
 }
 
-/// Blocks until the operators have released enough signatures to complete the exits.
+/// Blocks until this node has received enough operators' partial signatures to combine the voluntary exits of request `id`.
 fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyhow::Result<()> {
     let mut tried = None;
     loop {
@@ -285,10 +285,10 @@ fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, 
     exit::record::note(pending_changes.node, Holder::Operator(pending_changes.key.public_key()), &exits);
 }
 
-/// Marks `entry`, this operator's request for pre-signed exits, as complete. Call this after the exits have been written to files.
+/// Tells the peers that `entry`, this operator's request for pre-signed exits, is complete. Call this after the exits have been written to
+/// files.
 ///
-/// The requester holds back its own encrypted signatures until it has the files. This sends them, which the peers take as the signal that
-/// the request is complete.
+/// The signal is this operator's own encrypted partial signatures, which are held back until this call.
 fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Result<()> {
     let own = pending_changes.stored.held_signatures(entry.id)?;
     let _claim = pending_changes.claim()?;

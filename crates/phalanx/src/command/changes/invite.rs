@@ -55,7 +55,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
 }
 
-/// An open invitation for a joining operator, which the node is serving.
+/// An invitation for a new operator that is still open: this operator's running node is waiting for the new operator to connect with it.
 pub(in crate::command) struct Invited<'a> {
     pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,

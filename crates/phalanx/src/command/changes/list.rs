@@ -45,8 +45,8 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Computes the verification codes for open suggestions that add an operator. Operators compare such a code to confirm who is joining.
-/// `entries` must be sorted oldest first.
+/// Computes the verification codes for the suggested cluster changes that are still pending and add an operator. Operators compare such a
+/// code to confirm who is joining. `entries` must be sorted oldest first.
 ///
 /// Only the newest such suggestion from each author gets a code, since `phalanx suggest` invites one operator at a time. Computing a code
 /// takes a third of a second, so a peer could otherwise slow this command down with dozens of suggestions.

@@ -23,14 +23,14 @@ use crate::terminal;
 /// How long a command such as `phalanx approve` waits for another operator's suggested cluster change to reach this node.
 const ARRIVAL: Duration = Duration::from_secs(5);
 
-/// The timeout for fetching nicknames from the node. Commands also work without them.
+/// The timeout for fetching the operators' nicknames from the running node. Commands also work without them.
 const NAMES: Duration = Duration::from_secs(3);
 
 /// The interval for polling the files in which the node stores suggested cluster changes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The minimum number of hex digits that the operator must give of a suggestion ID. The first number is for interactive use, where the
-/// operator sees the suggestion afterwards. The second is for scripts.
+/// The minimum number of leading hex digits that the operator must give of the ID of a suggested cluster change. The first number is for
+/// interactive use, where the change is then displayed for review. The second is for scripts.
 const DIGITS: (usize, usize) = (4, 8);
 
 const NOT_RUNNING: &str =
@@ -157,8 +157,8 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// Fails if a completed cluster change has already produced the next cluster lock. No more changes may then be suggested or approved
-    /// under the current lock.
+    /// Fails if a completed cluster change has already produced a new cluster lock, which will replace the one that the node has now.
+    /// Operators cannot suggest or approve further changes until the nodes use the new lock.
     pub(super) fn require_current_lock(&self) -> anyhow::Result<()> {
         let is_made =
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
@@ -169,10 +169,11 @@ impl<'a> PendingChanges<'a> {
         )
     }
 
-    /// Fails if a completed cluster change has already produced a new cluster lock, which cancels the other changes suggested under the
-    /// current one.
+    /// Fails if a completed cluster change has already produced a new cluster lock. The new lock cancels all other changes that were
+    /// suggested under the current one, including `content`.
     ///
-    /// Always succeeds if `content` is a validator exit, because an exit is valid whether old or new key shares sign it.
+    /// The exception is a `content` that publishes voluntary exits. It always passes, because an exit is valid whether old or new key
+    /// shares sign it.
     pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
         if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }
@@ -229,10 +230,10 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// Returns the number of the operator called `name`. Fails unless exactly one operator matches.
+/// Returns the 0-based position in the cluster lock of the operator called `name`. Fails unless exactly one operator matches.
 ///
-/// `by_keys` holds each operator's generated name, which is derived from the node key. `lines` holds the labels that the running node
-/// reports, such as `operator 2 (anna, iron-horse)`. Both are searched.
+/// Two lists are searched, both indexed by that position. `by_keys` holds each operator's generated name, which is derived from the node
+/// key. `lines` holds the labels that the running node reports, such as `operator 2 (anna, iron-horse)`.
 fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result<u8> {
     let line = |number: u8| {
         let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]).to_string();

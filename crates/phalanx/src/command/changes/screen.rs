@@ -13,7 +13,8 @@ use store::clock::unix_now;
 
 use crate::terminal;
 
-/// Formats a suggestion's header: who suggested what, and who has responded. `operators` holds their full names, if the node reported them.
+/// Formats the header for a suggested cluster change: who suggested what, and who has responded. `operators` holds the display names of all
+/// operators, if the node reported them.
 pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -> String {
     let name = |operator: PeerIndex| {
         operators

@@ -29,11 +29,12 @@ pub(in crate::command) enum Draft<'a> {
     /// The same cluster change has already been suggested under `id`, and needs nothing more from this operator. `text` tells the operator
     /// what the change is waiting for.
     Wait { id: Id, text: String },
-    /// The cluster has already made this change, as the error explains. Only `phalanx fleet` treats this as success.
+    /// The cluster has already made this change, so there is nothing to suggest. `phalanx suggest` fails with the enclosed error, which
+    /// says so. `phalanx fleet`, which requests a change in several clusters, counts this cluster as done.
     Needless(anyhow::Error),
 }
 
-/// Returns true if the suggestion lists exactly the builders that the cluster has already agreed on.
+/// Returns true if the suggested cluster change sets the builder list to exactly the builders that the cluster has already agreed on.
 pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>) -> bool {
     let Content::Builders(new) = suggestion.entry.content() else { return false };
     let present = store::builders::read(&suggestion.pending_changes.node.data());
@@ -135,8 +136,8 @@ pub(super) fn submit<'a>(
     Ok(CheckedSuggestion { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
 }
 
-/// Drafts a suggestion for the change that `content` builds. The change goes through the same checks that the other operators will run
-/// before they approve it.
+/// Drafts a cluster change to suggest to the other operators. The closure `content` returns what is to be changed. The draft goes through
+/// the same checks that the other operators will run before they approve it.
 fn checked(
     flags: &SuggestFlags,
     content: impl FnOnce(&PendingChanges<'_>) -> anyhow::Result<Content>,
@@ -274,8 +275,9 @@ fn more_validators(
     Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal: only.0 }]))
 }
 
-/// Builds the change that removes operators. If fewer than a threshold remain, some departing operators must help in the key ceremony. If
-/// `helping` is empty, they are chosen automatically, starting with this operator, whose node is known to work.
+/// Builds the cluster change that removes the operators in `leaving`. Resharing needs a threshold of the old key shares, so if fewer
+/// operators remain, some departing ones must take part in the key ceremony. `helping` lists those. If it is empty, they are chosen
+/// automatically, preferring this operator, whose node is known to work.
 fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
     let definition = &pending_changes.lock.definition;
     let me = pending_changes.pool().me().0;

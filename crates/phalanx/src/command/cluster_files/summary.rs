@@ -1,5 +1,5 @@
-//! Describes a cluster file for the terminal. Anyone who confirms or signs a cluster sees every distinct withdrawal address and fee
-//! recipient, however many there are.
+//! Describes a cluster definition or cluster lock for the terminal. The list of withdrawal addresses and fee recipients is never truncated,
+//! so that anyone who confirms or signs a cluster sees all of them.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorN
 use diagnosis::lido;
 use eth::Address;
 
-/// The maximum number of validators that are listed.
+/// The maximum number of validators listed in the printed summary of a cluster definition or cluster lock.
 const MAX_LISTED: usize = 100;
 
 /// Describes a cluster definition.

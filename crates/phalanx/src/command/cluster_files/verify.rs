@@ -93,7 +93,8 @@ fn finding(name: &str, found: Result<(), Error>) -> Finding {
     (name.to_owned(), found.map_err(|error| error.to_string()))
 }
 
-/// Verifies the wallets' signatures. Returns one result per signature, so that the output shows who has not signed yet.
+/// Verifies the signatures with which the Ethereum wallets of the operators and the creator approve `definition`. Returns one result per
+/// required signature, so that the output shows who has not signed yet.
 async fn of_wallets(definition: &Definition, wallets: &Wallets) -> Vec<Finding> {
     let claims = definition.wallet_claims();
     if claims.is_empty() {

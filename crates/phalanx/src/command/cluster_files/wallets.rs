@@ -83,7 +83,8 @@ pub(in crate::command) async fn require_signed(
     Ok(())
 }
 
-/// The definition's network: a known one, or the one that the flags describe.
+/// Returns the Ethereum network that has the cluster definition's fork version: the custom one from the `--testnet-*` flags if it matches,
+/// or else a built-in one.
 pub(in crate::command) fn network(definition: &Definition, testnet: &Testnet) -> anyhow::Result<Network> {
     let reported =
         testnet.network().filter(|network| network.genesis_fork_version == definition.fork_version);

@@ -1,4 +1,5 @@
-//! Merges the nodes' signing histories for `phalanx combine`.
+//! Merges the nodes' slashing protection histories for `phalanx combine`, which reconstructs full validator keys from the nodes' key
+//! shares.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -12,10 +13,10 @@ use store::{ledger_setup, names};
 
 /// The validators' signing history, merged from all nodes.
 pub(super) struct Known {
-    /// The merged history, or `None` if no node has recorded a signature.
+    /// The validators' slashing protection history, merged from all the given nodes. `None` if no node has recorded a signature.
     pub(super) history: Option<Interchange>,
-    /// The last epoch in which the key shares being combined could sign, if newer shares have replaced them. In that case, `history` does
-    /// not contain what the newer shares have signed.
+    /// If a resharing has replaced the key shares being combined, the last epoch in which they could sign. The merged slashing protection
+    /// history then lacks whatever the newer shares have signed. `None` if no resharing is recorded.
     pub(super) replaced_after: Option<Epoch>,
 }
 

@@ -16,7 +16,7 @@ use store::{cluster_files, names};
 
 use crate::errors::Help;
 
-/// The instructions that are printed after a split.
+/// The instructions that are printed after existing validator keys have been split into key shares for a new cluster.
 pub(super) const AFTERWARDS: &str = "Splitting a key does not change the validator's withdrawal address. The on-chain address applies, whatever the cluster lock \
      says.\nNever run the original keys anywhere again. Once `phalanx validators` shows the validators on chain, delete the keystores \
      listed after \"from\" above and all copies, except for a backup that no validator client can load. Keep any keystores that were \

@@ -1,4 +1,5 @@
-//! Turns the deposit advice from `cluster::funding` into text, and provides the deposit files that it refers to.
+//! Formats the instructions on which deposits the validators still need, as determined by `cluster::funding`. Also provides the deposit
+//! files that those instructions refer to.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,7 +28,7 @@ const LIDO_DIRECTORY: &str = "lido";
 /// Who the deposit instructions are shown to. The wording depends on whether that person is expected to make the deposits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) enum Reader {
-    /// The operator who created the cluster with `phalanx up`. The advice tells this operator to make the deposits.
+    /// The operator who created the cluster with `phalanx up`. The printed instructions tell this operator to make the deposits.
     Creator,
     /// An operator who joined by invitation, using `phalanx up`. The cluster's creator makes the deposits, so this operator must not
     /// deposit.
@@ -62,8 +63,11 @@ pub(in crate::command) fn remove_remaining(data: &Path) {
     let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
 }
 
-/// Formats instructions on which deposits are still needed and how to make them, worded for `reader`. `problems` lists beacon node
-/// problems. `data` is the directory that contains the cluster lock, where this also replaces the files for the missing deposits.
+/// Formats instructions on which deposits are still needed and how to make them. The wording depends on whether `reader` is expected to
+/// make them. `problems` lists beacon node problems.
+///
+/// Also writes to `data`, the directory that contains the cluster lock. It deletes the deposit files from an earlier call, and writes new
+/// ones for the outstanding deposits if needed.
 pub(in crate::command) fn advice_text(
     advice: &Advice,
     lock: &Lock,
@@ -171,10 +175,11 @@ fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
     advised.as_ref().is_ok_and(Advice::needs_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
-/// Returns a warning not to deposit until every operator has backed up their key shares. It is shown instead of the deposit instructions.
+/// Returns a warning not to deposit until every operator has backed up their key shares. The warning replaces the deposit instructions.
+/// `lacking` lists the operators who report that they have no backup.
 ///
-/// `lacking` lists the operators who report that they have no backup. Returns `None` if it is empty, or if `advised` would not lead the
-/// user to deposit.
+/// Returns `None` if `lacking` is empty, if no deposit is needed, or if `advised` is an error. The exception is `Blocker::NoDeposit` (the
+/// deposit data is missing), which still gets the warning.
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],
@@ -255,8 +260,8 @@ fn problems_text(problems: &[String]) -> Option<String> {
     ))
 }
 
-/// Returns the instructions to print when the only problem is that the cluster lock does not contain valid deposit data for a validator
-/// that needs a deposit.
+/// Returns the instructions to print when a validator needs a deposit, but `cluster-lock.json` has no valid deposit data for it. Use this
+/// only if nothing else prevents the deposit.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {
@@ -395,14 +400,15 @@ fn provide_files(
     Ok(remaining)
 }
 
-/// The fields of a deposit file that go to the deposit contract.
+/// Parses a deposit data file, and returns for each deposit the five fields that determine the deposit transaction: `pubkey`,
+/// `withdrawal_credentials`, `amount`, `signature` and `deposit_data_root`. Returns `None` if `json` is not a JSON array.
 fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
     let entries: Vec<Value> = serde_json::from_slice(json).ok()?;
     let fields = ["pubkey", "withdrawal_credentials", "amount", "signature", "deposit_data_root"];
     Some(entries.iter().map(|entry| fields.map(|field| entry[field].clone())).collect())
 }
 
-/// Describes which nodes are running this lock and can perform their duties.
+/// Describes how many nodes can sign, and lists those that are offline, are not ready, or use a different cluster lock.
 pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
     let problem = |(operator, node): (usize, &NodeState)| {
         let what = match node {

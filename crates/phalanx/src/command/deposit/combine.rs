@@ -44,7 +44,7 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
 /// Returns the notes to show before the user submits the deposit files: the withdrawal addresses, and any warnings about them.
 ///
 /// This command does not look for earlier deposits on chain, so the notes refer the user to `phalanx deposit check`. That advice is omitted
-/// if all validators withdraw to a Lido vault.
+/// if all validators withdraw to a Lido vault, because the user must then not deposit at all.
 fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     let signed: BTreeSet<_> =
         deposits.iter().map(|deposit| (deposit.pubkey, deposit.withdrawal_credentials)).collect();

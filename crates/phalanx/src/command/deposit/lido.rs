@@ -17,8 +17,9 @@ pub(super) struct Split {
     pub(super) to_upload: usize,
     /// The deposit data to upload to Lido. These are the cluster lock's entries for the Lido validators that have no deposit yet.
     pub(super) uploads: Vec<DepositData>,
-    /// Validators that withdraw to a Lido vault, but that nobody should fund. Either an earlier deposit was too small and needs a top-up,
-    /// or the vault is not Lido's withdrawal vault on this network.
+    /// Validators that withdraw to a Lido vault, but that Lido will not fund. Either an earlier deposit was too small, or the address is
+    /// the wrong vault: Lido's rewards vault, or a vault on another network. The user must not fund or top them up either, because the ETH
+    /// would not come back.
     pub(super) stranded: Vec<GroupKey>,
 }
 
@@ -60,7 +61,8 @@ impl Split {
         }
     }
 
-    /// Whether the user has a deposit to make, or a validator's deposit data to upload to Lido.
+    /// Returns true if the user still has something to do: make a deposit, or upload a validator's deposit data to Lido so that Lido funds
+    /// it.
     pub(super) fn has_next_step(&self) -> bool {
         self.own.needs_payment() || self.to_upload > 0
     }

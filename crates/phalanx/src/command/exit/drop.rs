@@ -82,7 +82,8 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Opens the node's store of suggested cluster changes. Returns `None` if the node has never stored one.
+/// Opens the node's store of the changes, such as validator exits, that operators have proposed with `phalanx suggest`. Returns `None` if
+/// the node has never stored one.
 fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>> {
     if !node.data().path(names::CHANGES).exists() {
         return Ok(None);
@@ -127,10 +128,10 @@ fn named(
         .into())
 }
 
-/// Revokes this operator's approval of each suggested cluster change that would sign an exit for one of `keys`. This includes changes that
-/// only save pre-signed exits to files. Returns one line of output per revoked approval.
+/// Revokes the approval that this operator gave to each suggested cluster change that would sign an exit for one of `keys`. This includes
+/// changes that only save pre-signed exits to files. Returns one line of output per revoked approval.
 ///
-/// A change is skipped if it has ended, or if the node has already sent its partial signatures to its peers.
+/// A change is skipped if it is too late to revoke: the change has ended, or the node has already sent its partial signatures to its peers.
 fn take_back_approvals(stored: &mut StoredPool, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&reconfiguration::Entry| {

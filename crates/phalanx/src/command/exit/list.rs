@@ -50,7 +50,8 @@ struct Signer {
     epoch: Epoch,
 }
 
-/// An operator's approval of a suggested exit. Only approvals of the same suggestion can be combined.
+/// An operator's approval of a voluntary exit that was proposed with `phalanx suggest`. Approvals only count together towards the threshold
+/// if they have the same `suggestion`, the ID of that proposal.
 #[derive(Serialize)]
 struct Approval {
     share_index: u8,

@@ -52,8 +52,8 @@ pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<(
     Ok(())
 }
 
-/// Rejects exits suggested by another operator if their epoch is in the future, or if this operator's beacon node does not confirm their
-/// indices.
+/// Checks voluntary exits that another operator has proposed. Fails if an exit's epoch is in the future, or if this operator's beacon node
+/// does not confirm that its validator index belongs to its public key.
 pub(in crate::command) fn require_indices(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,

@@ -33,7 +33,8 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Says how many exits were delivered, and at which validator the delivery stopped.
+/// Returns the error context for an exit that could not be submitted to this operator's node or written to a file. It says how many exits
+/// succeeded before, and which validator's exit failed.
 fn describe_stopped_delivery(done: usize, total: usize, failed: &VoluntaryExit) -> String {
     format!(
         "{done} of {} done; stopped before completing validator {}",
@@ -110,7 +111,8 @@ struct Planned {
     description: String,
 }
 
-/// Plans the exits of the selected validators. Fetches each validator's index and state from a beacon node.
+/// Builds the unsigned voluntary exits for the selected validators, and a description for the operator to confirm. Fetches each validator's
+/// index and state from a beacon node.
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let data = arguments.node.data();
     let chain =

@@ -11,11 +11,11 @@ use super::holding::Holding;
 use crate::arguments::EditFlags;
 use crate::terminal;
 
-/// Prints the fee recipients in the new node directory that `phalanx edit` has created by changing the cluster. Warns if that directory may
-/// lack a fee recipient change made since the cluster was created.
+/// Prints the fee recipients in the output directory of `phalanx edit`, which holds the node's files for the changed cluster. Warns if they
+/// may be out of date.
 ///
-/// If `--overrides-file` is set, also copies the new directory's fee recipient changes into that file, because the node will go on reading
-/// it.
+/// If `--overrides-file` is set, also copies the fee recipient overrides from the output directory into that file, because the node will
+/// keep reading them from there.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
     let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;

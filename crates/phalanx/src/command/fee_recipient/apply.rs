@@ -75,9 +75,9 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
 
 /// Reads the operators' files of partially signed builder registrations, and verifies every signature.
 ///
-/// A registration that only changes the gas limit must still name a fee recipient, so it copies that from an existing registration. The
-/// returned map has that existing registration's timestamp for each validator, so that the caller can detect an outdated copy. If the files
-/// disagree, it has the earliest.
+/// Also returns a timestamp per validator, for changes of the gas limit alone. Such a change copies the fee recipient from an earlier
+/// registration. That registration's timestamp lets the caller check whether the address has changed since. If the files give different
+/// timestamps, the earliest is returned.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,

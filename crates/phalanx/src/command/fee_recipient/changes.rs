@@ -17,7 +17,7 @@ use super::holding::Holding;
 /// shows only their count.
 const MAX_LISTED: usize = 3;
 
-/// Rejects changes that no owner would want, such as a zero fee recipient or a future timestamp. `now` is in Unix seconds.
+/// Checks new builder registrations for obvious mistakes, such as a zero fee recipient or a future timestamp. `now` is in Unix seconds.
 pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> anyhow::Result<()> {
     if messages.is_empty() {
         bail!("the change includes no validators: start over with `phalanx fee-recipient sign`");
@@ -54,7 +54,8 @@ pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> any
     Ok(())
 }
 
-/// Describes each distinct change once. `pairs` holds each current registration and its replacement.
+/// Describes the changes of fee recipient and gas limit, grouping validators that have the same old and new values. `pairs` holds each
+/// validator's current builder registration and its replacement.
 pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)]) -> String {
     let mut changes: BTreeMap<_, Vec<PublicKeyBytes>> = BTreeMap::new();
     for (old, new) in pairs {
@@ -82,12 +83,11 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
 
 /// Rejects a gas limit change that would revert a validator's fee recipient to an old address.
 ///
-/// A registration holds both values, so each of the new `messages` copies its fee recipient from an earlier registration, whose timestamp
-/// is in `as_of`. The copied address is outdated in either of these cases:
+/// A builder registration holds both values, so each of the new `messages` copies its fee recipient from an earlier registration. `as_of`
+/// has that registration's timestamp. The copied address is rejected in either of these cases:
 ///
-/// - This node's stored registrations (`holding`) include a newer one with a different address.
-/// - The node actually sends fees to a different address (`paid`), which is not in the stored registrations either. Those are then missing
-///   a change.
+/// - `holding`, the registrations on disk, has a newer one with a different address.
+/// - `paid` shows that the node uses a different address, from a change that is missing from `holding`.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

@@ -15,7 +15,8 @@ pub(super) struct Holding {
     /// the operators' clocks may differ.
     pub(super) registrations: BTreeMap<GroupKey, ValidatorRegistration>,
     pub(super) file: PathBuf,
-    /// The validators listed in the overrides file, whether or not their entries are valid.
+    /// The validators listed in `file`, which overrides the cluster lock's fee recipients and gas limits, whether or not their entries are
+    /// valid.
     named: BTreeSet<GroupKey>,
     /// The reasons why entries in `file`, the file of fee recipient and gas limit overrides, are ignored.
     problems: Vec<String>,

@@ -18,17 +18,19 @@ use super::holding::Holding;
 use crate::arguments::NodeFiles;
 use crate::arguments::values::GAS_LIMITS;
 
-/// The new registrations to sign. They must be identical for all operators.
+/// A change of fee recipient or gas limit, as the new builder registrations to sign. All operators must sign exactly the same
+/// registrations, or their partial signatures cannot be combined.
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// If only the gas limit changes, each new registration copies its fee recipient from the validator's existing one. This holds the
-    /// timestamp of that existing registration, so that a node with a newer one can detect that the copied address is outdated. Empty if
-    /// the change sets the fee recipient.
+    /// For each validator, the timestamp of the registration from which the fee recipient was copied. A node with a newer registration can
+    /// then detect that the copied address is outdated.
+    ///
+    /// Only a change of the gas limit alone copies fee recipients, so this is empty for other changes.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
-/// What the operator reviews before signing a registration change.
+/// The old and new values, and any warnings, that the operator sees before signing a change of fee recipient or gas limit.
 pub(in crate::command) struct Review {
     /// The text shown to the operator. It lists each distinct change to the registrations, with the old value and the new value.
     pub(in crate::command) text: String,

@@ -19,7 +19,8 @@ use crate::command::partials;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Signs registrations with this node's shares and writes the file for the other operators.
+/// Runs `phalanx fee-recipient sign`. Signs builder registrations that have the new fee recipient or gas limit with this node's key shares,
+/// and writes the partial signatures to a file to pass to the other operators.
 pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let fees = Fees::read(&arguments.node, &lock)?;

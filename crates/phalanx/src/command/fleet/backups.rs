@@ -31,7 +31,8 @@ const SETTINGS_BYTES: usize = 1 << 20;
 
 const PASSWORD_FLAG: &str = "--password-file";
 
-/// The backup of the fleet's own files. It is encrypted, because the settings may contain secrets.
+/// The backup of what a fleet (one operator's nodes in several clusters) stores outside the nodes' directories: the shared settings and the
+/// port assignments. It is encrypted, because the settings may contain secrets.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 struct FleetFile {
     format: u64,
@@ -243,8 +244,8 @@ fn unlock(
 
 /// Restores `fleet.toml`, the settings that all nodes in `fleet_dir` share, from the text `backed_up`.
 ///
-/// If the file already exists, its values are kept. Settings that only the backup has are then added only if the directory has no nodes
-/// yet, because they would apply to those nodes too.
+/// If the file already exists, its values are kept, and the settings that it lacks are added from the backup. But if the directory already
+/// has nodes, that would change their configuration, so the missing settings are only listed in a warning.
 fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> {
     let path = fleet_dir.join(fleet::SETTINGS);
     if path.symlink_metadata().is_err() {

@@ -21,8 +21,8 @@ use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
 
-/// A cluster's name, and the `phalanx` command to run for this operator's node in that cluster. The command is parsed with that node's data
-/// directory and config files.
+/// A cluster's name, and the parsed `phalanx` command for this operator's node in that cluster. It is parsed as if `--data-dir` named that
+/// node's directory, so it includes the settings from that node's config files.
 type Resolved = (String, anyhow::Result<Command>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
@@ -101,15 +101,17 @@ struct EarlierWork<'a> {
     waiting_for_files: Vec<&'a str>,
     changed: Vec<&'a str>,
     suggested: Vec<&'a str>,
-    /// The IDs of the changes that a previous run suggested, and that the other operators may still have to approve.
+    /// The IDs of the cluster changes that an earlier run of this `phalanx fleet` command has already proposed, and that the other
+    /// operators may still have to approve.
     waiting_ids: Vec<Id>,
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Sorts the cluster `name` by how far the operator's requested change has got there, which `draft` describes.
+    /// Records the progress of a change that the operator has requested in several clusters. `draft` is its state in the cluster called
+    /// `name`.
     ///
-    /// If this operator still has to approve the change, returns it as the only element. Otherwise returns an empty list, and records the
-    /// cluster as already changed, or as waiting for other operators.
+    /// If this operator still has to approve the change there, returns it as the only element. Otherwise returns an empty list, and records
+    /// that cluster as already changed or as waiting for other operators.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -123,10 +125,11 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Records how many files with pre-signed exits were written for the cluster `name`, and whether more are awaited.
+    /// Records how many files with pre-signed exits were written for the cluster `name`, and whether the remaining exits are waiting for
+    /// other operators' approval.
     ///
-    /// The cluster only signs such exits once its operators approve a request for them. If a request still needs this operator's approval,
-    /// returns it as the only element. Otherwise returns an empty list.
+    /// The cluster only signs such exits once its operators approve a request for them. Returns a list with the one request that still
+    /// needs this operator's approval, or an empty list if there is none.
     fn note_exit_files(
         &mut self,
         name: &'a str,
@@ -340,7 +343,8 @@ impl Outcome {
     }
 }
 
-/// A suggested change to one cluster of the fleet. It has passed the local checks, and is ready for the operator's approval.
+/// A proposed change to one of the clusters in which this operator has a node. It has been checked against that node's state, and is ready
+/// for the operator's approval.
 struct Examined<'a> {
     cluster: &'a str,
     proposal: CheckedSuggestion<'a>,

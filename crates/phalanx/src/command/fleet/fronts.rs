@@ -132,7 +132,8 @@ pub(super) fn failure(output: &Output) -> anyhow::Error {
     said(output, "help: ").into_iter().fold(Explanation::new(cause), Explanation::help).into()
 }
 
-/// Runs a command with `--json` for one node, and returns its output and warnings.
+/// Runs `phalanx` with the arguments `words` and `--json`, on the data directory of the node `member`. Returns the parsed output and any
+/// warnings.
 fn json_at(member: &Member, words: &[String]) -> anyhow::Result<(Value, Vec<String>)> {
     let words: Vec<OsString> = words.iter().map(OsString::from).chain(["--json".into()]).collect();
     let output = run_at(member, &words, "")?;
@@ -199,7 +200,7 @@ pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -
     rows::show_with_total(rows, flags.json, Some(rows::Total { text, json: serde_json::to_value(total)? }))
 }
 
-/// The validators' actual and possible rewards.
+/// The validators' actual and possible rewards in Gwei, summed over the period that the report covers.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Sums {
     earned_gwei: i64,

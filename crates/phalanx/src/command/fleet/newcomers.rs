@@ -21,7 +21,8 @@ pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Writes one line for each cluster: its name, a space and its invitation.
+/// Writes the invitations, the secret strings with which a new operator joins each of several clusters, to `path`. Each line has a
+/// cluster's name, a space and its invitation.
 pub(super) fn write_invitations(path: &Path, invitations: &BTreeMap<&str, String>) -> anyhow::Result<()> {
     let text: String = invitations.iter().map(|(name, line)| format!("{name} {line}\n")).collect();
     Ok(store::directory::replace_file(path, text.as_bytes(), 0o600)?)
@@ -114,8 +115,9 @@ pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String
     }
 }
 
-/// Formats the text shown before the prompt to confirm a joining operator. It asks all operators to compare `number` by phone or in person.
-/// That is the verification code, a fingerprint of the change and the joining operator's key.
+/// Formats the text shown before the prompt to confirm a joining operator. It asks all operators to compare the verification code `number`
+/// by phone or in person. That one code is a fingerprint of the membership change and the joining operator's key in all affected clusters.
+/// `clusters` is their count.
 pub(super) fn comparison(number: &str, clusters: usize) -> String {
     format!(
         "This verification code covers the change and the joining operator's key in {}. All operators, including the joining \

@@ -18,11 +18,11 @@ use crate::command::config::IGNORES_LINES;
 use crate::environment::runtime;
 use crate::fleet::Member;
 
-/// How long a restarted node may take to become healthy again. If its peers do not report what it has signed before (the rollback check),
-/// the node waits two epochs before it signs.
+/// How long a restarted node may take to become healthy again. This has to allow for a wait of two epochs: at startup, a node asks its
+/// peers what it has signed before, and waits that long before signing if it gets no answer.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
-/// How long a restarted node may stay completely unresponsive.
+/// How long a restarted node may go without returning its status before the restart counts as failed.
 const SILENCE: Duration = Duration::from_secs(120);
 
 const NOT_RESTARTED: &str = "Not restarted";
@@ -86,7 +86,8 @@ fn may_stop(
     Ok(node)
 }
 
-/// Does a trial startup as the owner of the node's directory, because root can read files that the node cannot.
+/// Checks that the node would start, by running `phalanx config check`. If this process is root, the check runs as the owner of the node's
+/// directory. As root, it would not notice files that the node cannot read.
 fn try_start(member: &Member) -> anyhow::Result<()> {
     let mut command = fronts::command_at(member, &["config".into(), "check".into()])?;
     let directory = member.directory.metadata().context("cannot read the node's data directory")?;

@@ -47,7 +47,8 @@ impl Row {
     }
 }
 
-/// One reason why a cluster's row in the fleet table is not OK: a problem at that cluster's node, with its fix.
+/// A problem at one of this operator's nodes, with its fix. It explains why that node's row is not OK in the table that `phalanx fleet`
+/// prints, which has one row per cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
     /// A form of `text` that is used to group the same problem across clusters. It may omit details that vary between nodes, such as counts
@@ -129,7 +130,7 @@ pub(super) struct Total {
     pub(super) json: Value,
 }
 
-/// A problem that the nodes of several clusters report.
+/// A problem that several of this operator's nodes report, each in a different cluster.
 struct Shared<'a> {
     /// The first report of this problem, which represents the reports of all affected clusters. Their texts may differ in details.
     first: &'a Cause,

@@ -1,5 +1,5 @@
-//! The screen on which an operator approves changes to many clusters. Each consequence of the changes is shown once. If a consequence
-//! applies to only some of the clusters, those clusters are listed with it.
+//! Formats the text that an operator reads before approving changes to many clusters at once. Each effect of the changes, such as a new fee
+//! recipient, is shown once. If an effect applies to only some of the clusters, those clusters are listed with it.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use cluster::words::count;
 use crate::command::changes::{Consequence, Summary};
 use crate::terminal;
 
-/// One effect of the cluster changes that the operator is asked to approve, such as a new fee recipient, and the clusters in which it
-/// occurs.
+/// One entry in the summary that an operator reads before approving changes to several clusters at once. `meaning` describes one effect,
+/// such as a new fee recipient. `clusters` names the clusters that it applies to, so that it is shown only once.
 struct Shared<'a> {
     meaning: &'a str,
     clusters: Vec<&'a str>,
@@ -47,8 +47,8 @@ pub(super) fn page(all: &[(&str, Summary)]) -> String {
     sections.join("\n\n")
 }
 
-/// Merges the per-cluster lists of what a change would cause into one list without duplicates, in order of first appearance. Each entry
-/// records the clusters to which it applies.
+/// Takes, for each cluster, the effects of the change awaiting approval there, such as a new fee recipient. Merges them into one list
+/// without duplicates, in order of first appearance. Each entry records the clusters to which it applies.
 fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     let mut all: Vec<Shared<'a>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -70,7 +70,8 @@ fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     all
 }
 
-/// Returns the shortest heading that identifies `clusters` among `all`. The heading is empty if `clusters` includes every cluster.
+/// Returns the heading for the effects of a change that apply only to `clusters`, a subset of `all`. It reads "Only in …" or "In all
+/// clusters except …", whichever names fewer clusters. The heading is empty if `clusters` includes every cluster.
 fn heading(clusters: &[&str], all: &[&str]) -> String {
     let others: Vec<&str> = all.iter().copied().filter(|name| !clusters.contains(name)).collect();
     if others.is_empty() {

@@ -100,7 +100,8 @@ impl Node {
         Ok(Node { address, lock })
     }
 
-    /// Fetches the node's status, and checks that the responding node has this directory's lock. Also returns the raw JSON.
+    /// Fetches the node's status, both parsed and as raw JSON. Fails if a different node responds, meaning one that does not use the
+    /// cluster lock found in this node's data directory.
     pub(super) async fn query(self) -> StatusResult {
         let requested = async {
             match setup::monitoring::fetch_status(self.address).await {

@@ -24,18 +24,20 @@ const OUTSIDE: [&[&str]; 9] = [
     &["rehearsal", "chain"],
 ];
 
-/// The stages of a validator's lifecycle that `wait` accepts at the rehearsal prompt. A validator reaches these as time passes, without
-/// further action from the user.
+/// The validator lifecycle stages that the `wait` command accepts in the interactive shell of `phalanx rehearsal`, which runs a local test
+/// cluster. A validator reaches these as time passes, without further action from the user.
 const AWAITED: [Stage; 5] =
     [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
 
 const NAME_A_VALIDATOR: &str = "specify a validator index, as in `slash 8`; see `phalanx validators`";
 
-/// A parsed line from the rehearsal prompt. Operators are identified by number.
+/// A parsed line from the interactive shell of `phalanx rehearsal`, which runs a local test cluster. Operators are identified by their
+/// 0-based position in the cluster lock.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
     Empty,
-    /// Run a `phalanx` command on an operator's machine, optionally redirecting its output to a file there.
+    /// Run a `phalanx` command as one operator of the local test cluster, in the directory that simulates that operator's machine. `output`
+    /// optionally names a file there to which the output is redirected.
     Command {
         operator: u8,
         words: Vec<String>,
@@ -48,7 +50,7 @@ pub(super) enum Line {
     Lose,
     /// Simulate another signer getting the validator with this index slashed.
     Slash(u64),
-    /// Wait until the validators reach this stage.
+    /// Wait until the test cluster's validators reach this lifecycle stage, such as active or exited.
     WaitFor(Stage),
     /// Wait for this many epochs.
     Wait(u8),

@@ -53,7 +53,8 @@ pub(super) struct Machine {
     pub(super) beacon_node: SocketAddr,
     pub(super) peers: SocketAddr,
     pub(super) monitoring: SocketAddr,
-    /// The extra arguments that a joining operator passes to `phalanx up`: the invitation, and later the confirmed verification code.
+    /// The extra `phalanx up` arguments for a simulated operator who joins the cluster. At first this is the invitation, the secret string
+    /// needed to join. The confirmed verification code, a fingerprint that the operators compare, is added later.
     pub(super) joining: Vec<String>,
     pub(super) node: Option<Process>,
 }
@@ -113,8 +114,8 @@ impl Machine {
         self.home.join(NODE_LOG)
     }
 
-    /// Returns the node's cluster lock and its store of suggested cluster changes. Returns `None` if the node has not joined yet, has left,
-    /// or has lost its disk.
+    /// Returns the node's cluster lock and its store of the changes proposed with `phalanx suggest`. Returns `None` if the node has not
+    /// joined yet, has left, or has lost its files in a simulated disk failure.
     pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredPool)> {
         let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
         if self.data_directory().node_state().has_left(lock.lock_hash) {

@@ -45,19 +45,24 @@ struct Operator {
 pub(super) struct Others {
     /// The simulated operators, keyed by their index in `Scene::machines`.
     operators: BTreeMap<usize, Operator>,
-    /// The invitations that a simulated joining operator has already used.
+    /// The invitations to join the test cluster that have already been handled. Each new invitation starts one more simulated operator, who
+    /// joins with it.
     invitations: BTreeSet<String>,
     looked_at: Option<Instant>,
     /// Messages about the simulated operators that have not been shown to the user yet, such as that one approved a change or that its node
     /// stopped.
     pub(super) updates: Vec<String>,
-    /// Simulated phone calls, in which other operators read out the verification code for the user to compare. They are kept apart from
-    /// `updates`, because the user may already be at a prompt that asks for the code.
+    /// Messages that stand in for phone calls from the simulated operators. Each reads out the verification code, a fingerprint of the
+    /// cluster configuration that the user compares with their own.
+    ///
+    /// They are shown immediately, because the user may already be at a prompt that asks for the code. In contrast, `updates` are held
+    /// until the next prompt.
     pub(super) calls: Vec<String>,
 }
 
 impl Others {
-    /// Advances every simulated operator by one step, without blocking.
+    /// Lets each simulated operator take its next action, such as approving a cluster change or making a backup. Does not block, so call it
+    /// repeatedly.
     pub(super) fn play(&mut self, scene: &mut Scene) -> anyhow::Result<()> {
         if self.looked_at.is_some_and(|then| then.elapsed() < POLL_INTERVAL) {
             return Ok(());
@@ -134,7 +139,8 @@ impl Operator {
     }
 }
 
-/// Starts the next task of this machine's simulated operator, if any: approving a suggested change, or making a backup.
+/// Starts the next task of the simulated operator whose node is `machine`, if there is one: approving a proposed cluster change, or making
+/// a backup.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
     let pool = &stored.pool;
@@ -156,8 +162,8 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))
 }
 
-/// Starts `phalanx backup` in the background for a simulated operator. Until every operator has a backup, the user's node would advise
-/// against depositing.
+/// Starts `phalanx backup` in the background for one of the other operators in the local test cluster. They need backups too, because the
+/// user's node advises against depositing until every operator has one.
 pub(super) fn back_up(machine: &Machine) -> anyhow::Result<Process> {
     let file = machine.home.join(PASSPHRASE);
     fs::write(&file, "only for a rehearsal").with_context(|| format!("cannot write {}", file.display()))?;
@@ -169,8 +175,8 @@ fn invitation(machine: &Machine) -> Option<String> {
     PendingInvitation::unused(&machine.membership()?.1)?.line
 }
 
-/// Extracts the code with which operators verify the cluster configuration. `log` is the output of `phalanx up`, which prints the code in a
-/// hint to rerun with `--accept-terms CODE`.
+/// Extracts the verification code (the "number"), a fingerprint of the cluster configuration that operators compare to check that they all
+/// see the same one. `log` is the output of `phalanx up`, which prints the code in a hint to rerun with `--accept-terms CODE`.
 fn number_in(log: &str) -> Option<&str> {
     let after = log.split("--accept-terms ").skip(1);
     let mut numbers = after.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit() && c != '-').next());

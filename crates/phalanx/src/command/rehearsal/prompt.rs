@@ -101,8 +101,8 @@ impl Prompt {
         Ok(())
     }
 
-    /// Reads the next line, or returns `None` if the user quits. Updates are held until the next prompt, so that they do not interrupt
-    /// typing.
+    /// Reads the next line, or returns `None` if the user quits. Messages about events in the test cluster are held until the next prompt,
+    /// so that they do not interrupt typing.
     fn prompt(&mut self) -> anyhow::Result<Option<String>> {
         self.print_updates()?;
         let mut output = std::io::stdout();
@@ -226,8 +226,8 @@ impl Prompt {
         Ok(())
     }
 
-    /// Prints updates until `has_come` is true for the simulated chain's report on the cluster's validators. Returns `false` if interrupted
-    /// by a signal.
+    /// Prints events in the test cluster until the predicate `has_come` returns true. The predicate is polled with the latest `Verdict`,
+    /// the simulated chain's record of the validators' states and duties. Returns `false` if interrupted by a signal.
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
         terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(POLL_INTERVAL, |prompt| {
@@ -245,7 +245,8 @@ impl Prompt {
         Ok(self.scene.runtime.block_on(setup::monitoring::fetch_status(machine.monitoring)).ok())
     }
 
-    /// Keeps simulating the other operators until the condition holds. Returns `false` if interrupted by a signal.
+    /// Polls `holds` until it returns true, sleeping for `delay` between polls. Meanwhile, lets the test cluster's simulated operators act,
+    /// for example to approve changes. Returns `false` if interrupted by a signal.
     fn until(
         &mut self,
         delay: Duration,

@@ -10,8 +10,8 @@ use mockchain::builders::Builder;
 
 use crate::arguments::values::NamedBuilder;
 
-/// Rewrites a command-line argument that names a builder, so that its URL points at the rehearsal's simulated chain. A builder that the
-/// rehearsal does not simulate is redirected too, to a path where no builder responds.
+/// Takes `word`, a command-line argument that specifies a block builder, and rewrites its URL to point at the local test cluster's
+/// simulated chain at `chain`. A builder that is not simulated is redirected too, to a path where no builder responds.
 pub(super) fn redirect(word: &str, chain: SocketAddr) -> anyhow::Result<String> {
     // The manual quotes some addresses for the shell.
     let unquoted = word.trim_matches(['\'', '"']);

@@ -24,8 +24,8 @@ pub(super) const OWNER: &str = "0x1111111111111111111111111111111111111111";
 
 const NICKNAMES: [&str; OPERATORS] = ["you", "anna", "ben", "cleo"];
 
-/// A rehearsal's chain and machines. The fields are dropped in declaration order, so no node writes to the directory while it is being
-/// deleted.
+/// The local test cluster of `phalanx rehearsal`: its simulated chain and operators' machines. The fields are dropped in declaration order,
+/// so no node writes to the temporary `directory` while it is being deleted.
 pub(super) struct Scene {
     /// The operators' machines. The first is the user's.
     pub(super) machines: Vec<Machine>,
@@ -112,7 +112,8 @@ impl Scene {
     /// Returns the index in `self.machines` of the simulated machine that belongs to operator number `operator`. The two numbers can
     /// differ, because removing an operator renumbers the others. So the operator number is read from each machine's cluster lock.
     ///
-    /// A replaced operator has the same number as its successor until its node has left the cluster. The first match is then returned.
+    /// When an operator is replaced, the new operator takes over its number. Until the old node has left the cluster, two machines can
+    /// therefore match, and the first is returned.
     pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
         let is_it = |machine: &Machine| {
             machine.membership().is_some_and(|(_, stored)| stored.pool.me().0 == operator)

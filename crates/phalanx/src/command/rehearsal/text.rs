@@ -134,7 +134,8 @@ pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -
     lines
 }
 
-/// Formats every section of the simulated chain's report on the cluster's validators. Long lists show only their latest entries.
+/// Formats all of `verdict`, the test chain's record of how the cluster's validators performed: their states, missed duties, fees, exits
+/// and so on. Long lists show only their latest entries.
 pub(super) fn whole(verdict: &Verdict) -> String {
     fn latest<T>(items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
         let earlier = items.len().saturating_sub(MAX_LISTED);

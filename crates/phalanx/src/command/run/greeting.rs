@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::arguments::Run;
 use crate::settings::Settings;
 
-/// The only command line argument of the sandboxed child process that runs the node's engine and networking.
+/// The only command line argument of the sandboxed child process, which runs the node's validator duties and networking.
 pub(crate) const CONFINED: &str = "--confined";
 
 #[derive(Serialize, Deserialize)]
@@ -23,8 +23,8 @@ pub(super) struct Greeting {
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,
-    /// Warnings about config file lines that the node ignores. Defaults to empty, because a parent process of release 0.6.0 does not send
-    /// this field, and may spawn a newer binary as its child.
+    /// Warnings about config file lines that the node ignores. Defaults to empty, because release 0.6.0 does not send this field. A parent
+    /// process that still runs 0.6.0 may start a newer binary as its child.
     #[serde(default)]
     pub(super) ignored_settings: Vec<String>,
     /// Whether the log goes to a terminal.

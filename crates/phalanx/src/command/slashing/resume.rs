@@ -1,7 +1,9 @@
 //! `phalanx slashing resume`: lets a node keep signing with its current key shares after a failed cluster change or a restore from backup.
 //!
-//! In both cases, a resharing may have replaced those shares, and signing with them could get the validators slashed. So the operator has
-//! to confirm that no newer shares exist. With `--slashed`, the command instead resumes signing after a slashing.
+//! The other operators may have completed a resharing that this node does not know about. Signing with the old shares could then get the
+//! validators slashed. So the operator has to confirm that no newer shares exist.
+//!
+//! With `--slashed`, the command instead resumes signing after a slashing.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -80,11 +82,13 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Takes a new cluster lock that adds validators out of the archive, so that the node can switch to it. Returns true if there was one. The
-/// node archived it when peers reported a resharing, and the operator has now declared those reports false.
+/// Restores an archived cluster lock that adds validators, so that the node can switch to it. Returns true if there was one.
 ///
-/// Call this last in `phalanx slashing resume`. Once the lock is back, rerunning an interrupted command would no longer cancel the key
-/// shares' expiry.
+/// The node archives such a lock if peers report a resharing, which makes it obsolete. This undoes that, after the operator has confirmed
+/// that the reports were false.
+///
+/// Call this last in `phalanx slashing resume`, after cancelling the key shares' expiry. If the command is interrupted with the lock
+/// already restored, a rerun would skip the cancellation.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -118,8 +122,8 @@ fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, Suggest
     Ok(Some((proofs, pool)))
 }
 
-/// Returns true if this operator approved a suggested change that would have replaced the cluster lock, and that change has ended without
-/// being completed.
+/// Returns true if this operator approved a cluster change that would have replaced the cluster lock, and that change was given up: it is
+/// neither pending nor completed, for example because it failed or expired.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let Some((_, pool)) = proofs(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
@@ -131,11 +135,11 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Handles a resharing that this node abandoned, but that other operators report as completed. If the operator confirms that the cluster
-/// still uses the old key shares, marks those reports as void.
+/// Lets this node keep signing with its old key shares after it abandoned a resharing that other operators report as completed. Asks the
+/// operator to confirm that the cluster still uses the old shares, and then makes the node ignore those reports.
 ///
-/// Enough such reports normally stop the old shares from signing for good. Without this override, a malicious peer could stop the other
-/// nodes by sending the last necessary report long after they gave up.
+/// Normally, once enough operators report a completed resharing, the old shares stop signing for good. A malicious peer could abuse that to
+/// stop the other nodes, by holding back its report until long after they have abandoned the resharing.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -165,10 +169,10 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Fails if enough other operators have signed a statement that the cluster has new key shares.
+/// Fails if the other operators' signed reports prove that a resharing has replaced the cluster's key shares.
 ///
-/// This node's operator cannot overrule them, unless this node abandoned the change in question. In that case, call
-/// `void_abandoned_replacement` first.
+/// Call `void_abandoned_replacement` before this. It lets the operator dismiss those reports, but only if this node had abandoned that
+/// resharing.
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -182,7 +186,7 @@ fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
 /// Permanently aborts the key ceremony that the node started automatically for an approved cluster change. Returns true if there was one.
 ///
 /// The slashing DB holds a last signing epoch for the old key shares, so that old and new shares never both sign. Call this function before
-/// removing that epoch, because the ceremony relies on it.
+/// removing that limit. Otherwise the ceremony could still produce new shares while the old ones keep signing.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -230,13 +234,13 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if a restore from a backup is the only reason why the node is not signing, so there is no unfinished cluster change to
-/// cancel.
+/// Returns true if the node is waiting to sign after a restore from a backup, and `phalanx slashing resume` has no unfinished cluster
+/// change to cancel.
 ///
-/// That means one of two states:
+/// A change counts as unfinished in either of these cases:
 ///
-/// - No change has started, and the key shares are not set to expire.
-/// - The key shares are set to expire, and the node already has the new cluster lock.
+/// - The key shares are set to expire, but the node does not have the new cluster lock.
+/// - The key shares are not set to expire, but the node has started a change.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());

@@ -24,7 +24,8 @@ const MAX_CAUSES: usize = 6;
 
 const OPERATORS: &str = "Operators";
 
-/// Formats the verbose sections, each as a heading with indented lines. Text from the node cannot spill onto other lines.
+/// Formats the sections of `phalanx status --verbose`, each as a heading with indented lines. Control characters such as line breaks are
+/// escaped in the text that the node reports, so each entry stays on one line.
 pub(super) fn paragraphs(status: &NodeStatus) -> Vec<String> {
     let name = status.node.operator.as_ref().unwrap_or(&status.node.name);
     let mut facts = vec![format!("This node is {name}, at epoch {}, slot {}", status.epoch, status.slot)];

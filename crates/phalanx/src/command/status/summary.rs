@@ -14,7 +14,7 @@ use serde::Deserialize;
 use crate::screen::{Grade, columns};
 use crate::terminal::one_line;
 
-/// The parts of `/status.json` that the node adds for its dashboard. Early releases have none of them.
+/// The stake and earnings figures that the node adds to `/status.json` for its dashboard. Nodes of early releases report neither.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Figures {

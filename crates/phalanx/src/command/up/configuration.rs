@@ -8,7 +8,8 @@ use super::place::Place;
 use crate::arguments::Run;
 use crate::settings::{MADE_BY_UP, quoted};
 
-/// Writes the configuration file into the setup directory.
+/// Writes the new node's `phalanx.toml`, with its file paths, peers and relays. It goes into the directory in which `phalanx up` keeps its
+/// progress until the keys are generated.
 pub(super) fn write(
     place: &Place,
     peers: &[PeerAddress],

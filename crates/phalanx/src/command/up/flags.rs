@@ -47,8 +47,9 @@ pub(super) fn warn_of_cluster_flags(arguments: &Up, settings: &mut Settings) {
     }
 }
 
-/// Warns about setup flags given to a node that already has its keys. The node starts anyway, because it may have duties. Repeating the
-/// original setup command causes no warning.
+/// Warns about flags that only matter when a cluster is created, such as `--nodes`, if the node already has its keys. The node starts
+/// anyway, because it may have duties. Values that match the existing cluster cause no warning, so the original `phalanx up` command can be
+/// rerun.
 pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     // The word is not repeated: it may be a secret, or a part of one.
     if arguments.invitation.is_some() && invitation::named(arguments).is_some_and(|named| named.is_err()) {

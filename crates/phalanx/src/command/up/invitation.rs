@@ -1,4 +1,5 @@
-//! Reads the invitation that an operator gives: from a file, the command line, standard input, or the terminal.
+//! Reads the invitation, the secret string with which an operator joins a cluster, from a file, the command line, standard input or the
+//! terminal.
 
 #![allow(unsafe_code, reason = "the terminal is polled through the C library")]
 

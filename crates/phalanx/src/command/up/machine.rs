@@ -5,8 +5,8 @@ use setup::joining::BeaconNodes;
 
 use crate::command::ceremony::require_safe_keys;
 
-/// The local setup that must match the cluster's Ethereum network: the beacon nodes, the `--network` flag, and whether insecure keys are
-/// enabled.
+/// The local settings that must suit the cluster's Ethereum network. The beacon nodes and the `--network` flag must be for that network,
+/// and `--insecure-keys` (weak keystore encryption) is not allowed on mainnet.
 pub(super) struct Machine {
     pub(super) beacon_nodes: BeaconNodes,
     /// The `--network` given by an invited operator. It must match the network that the cluster's creator chose.

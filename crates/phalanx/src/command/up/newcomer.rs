@@ -83,13 +83,14 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     )?
 }
 
-/// Saves two facts for a node that joins a running cluster:
+/// Saves two facts in the data directory of a node that joins a running cluster:
 ///
 /// - When its key shares start signing.
 /// - Who may already hold exit signatures for the validators, such as an operator with pre-signed exits. Those stay valid when the
 ///   operators change.
 ///
-/// Call this before the key ceremony's output is moved into the data directory. Before that move, the call is safe to repeat after a crash.
+/// This reads the key ceremony's output, so call it before that output is moved into the data directory. Repeating the call after a crash
+/// is safe, because it saves the same facts again.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()
@@ -104,7 +105,10 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
     Ok(())
 }
 
-/// Waits until this operator has confirmed the verification code, and all existing operators have approved adding this node to the cluster.
+/// Waits until all existing operators have approved adding this node to the cluster. Before that, this operator must confirm the
+/// verification code, a fingerprint that the operators compare to check who is joining.
+///
+/// Returns the state of this node's admission, the approved cluster change, and the options for its key ceremony.
 async fn agree(
     arguments: &Up,
     place: &Place,

@@ -1,4 +1,5 @@
-//! Interacts with the operator at the terminal during setup, or uses the confirmations given as flags.
+//! Interacts with the operator at the terminal while `phalanx up` sets up a cluster. Flags such as `--accept-terms` can answer the
+//! confirmation prompts in advance.
 
 use std::fs::File;
 use std::io::{IsTerminal, stderr, stdin};
@@ -27,7 +28,8 @@ pub(super) enum Consent {
     /// - The hash of the full cluster definition, which does.
     /// - The verification code, a short fingerprint of that definition.
     To(String),
-    /// The operator accepts any cluster configuration and any nodes without a prompt, because all machines have the same owner.
+    /// The cluster is accepted without a prompt or any check of its configuration and nodes, because one person owns all the machines. That
+    /// person passes `--seats` on the first machine to write invitation files, and `--seat` on the others to use them.
     OwnMachines,
 }
 
@@ -201,8 +203,8 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
 /// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `Some(false)` means that the operator
 /// typed "no". Returns `None` if `--accept-terms` does not match, or if the prompt gets no answer.
 ///
-/// `names` are the valid values for `--accept-terms`: the configuration's hashes, and the verification code that the operators compare. The
-/// code must come last, because the last value is printed as the one to pass when there is no terminal.
+/// `names` lists the values that `--accept-terms` may match: the configuration's hashes, followed by the verification code that the
+/// operators compare. Keep the code last. If there is no terminal, the operator is told to rerun the command with the last value.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),

@@ -48,7 +48,7 @@ impl Place {
         &self.setup
     }
 
-    /// Where the ceremony writes its result.
+    /// Returns the directory to which the key ceremony writes the cluster lock and this node's key shares.
     pub(super) fn output(&self) -> PathBuf {
         if self.setup.ends_with(names::SET_UP) { self.setup.join(OUTPUT) } else { self.data.clone() }
     }
@@ -174,7 +174,8 @@ impl Place {
         Ok(directory::replace_file(&self.setup.join(names::DEFINITION), &definition.to_json(), 0o644)?)
     }
 
-    /// Moves the ceremony's output into the node's directory, and removes the setup files. It is called again after a crash.
+    /// Moves the key ceremony's output into the node's directory, and removes the setup files. If a crash interrupts this, calling it again
+    /// finishes the job.
     pub(super) fn finish(&self) -> anyhow::Result<()> {
         if self.output() != self.data {
             self.move_result()
@@ -188,8 +189,8 @@ impl Place {
         fs::remove_dir_all(self.rest()).with_context(cannot_remove)
     }
 
-    /// Moves the ceremony's output into the node's directory. The lock is moved last, so its presence implies that all other files are
-    /// there.
+    /// Moves the key ceremony's output into the node's directory. `cluster-lock.json` is moved last, so its presence implies that all other
+    /// files are there.
     fn move_result(&self) -> anyhow::Result<()> {
         let moving = self.setup.join(MOVING);
         if !exists(&moving)? {
@@ -213,8 +214,8 @@ impl Place {
         Ok(())
     }
 
-    /// Merges the settings that the setup generated into the node's `phalanx.toml`. If the operator has already written that file, its
-    /// values take precedence.
+    /// Merges the settings that `phalanx up` generated while creating or joining the cluster into the node's `phalanx.toml`. If the
+    /// operator has already written that file, its values take precedence.
     fn complete_configuration(&self) -> anyhow::Result<()> {
         let path = self.configuration();
         let prepared = fs::read_to_string(self.prepared_configuration())?;

@@ -36,8 +36,9 @@ pub(super) struct Prepared {
     _claim: Option<File>,
 }
 
-/// Prepares `phalanx up` to set up a cluster, and determines whether this operator creates the cluster or joins it. First checks the data
-/// directory, ports and beacon nodes, so that a local problem does not waste the other operators' work.
+/// Prepares `phalanx up` to set up a cluster. Returns this operator's role (creating the cluster or joining it), and the local settings
+/// that the setup needs. First checks the data directory, ports and beacon nodes, so that the other operators do not go through a key
+/// ceremony for a node that cannot start.
 ///
 /// `network` is the network that a joining operator specified, if any.
 pub(super) fn prepare(
@@ -200,10 +201,10 @@ fn no_client() -> KeymanagerFlags {
     KeymanagerFlags { keymanager_address: None, keymanager_auth_token: None }
 }
 
-/// Returns a progress callback that yields true once this node can leave the key ceremony. That is when it has stored its keys, and every
-/// peer that it still waits for is connected but no longer in this ceremony.
+/// Returns a progress callback that yields true once this node can stop waiting for its peers at the end of the key ceremony. This node
+/// must have stored its keys, and every remaining peer must be connected but no longer in this ceremony.
 ///
-/// Without this, a node that was offline when its peers finished would keep waiting for them.
+/// A node that was offline when its peers finished has missed their final messages, and would otherwise keep waiting for them.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
     let mut gone = BTreeSet::new();
     let mut missing = Vec::new();

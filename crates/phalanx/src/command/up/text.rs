@@ -20,8 +20,9 @@ use crate::terminal;
 /// The maximum number of validator keys listed after the ceremony.
 const MAX_LISTED: usize = 10;
 
-/// The warning for an operator who accepts a new cluster through a flag, before its nodes are known. Such an operator never compares the
-/// verification code, the fingerprint that shows whether all operators see the same nodes.
+/// The warning for an operator who accepts a new cluster in advance, with `--seat` or by passing the configuration hash to
+/// `--accept-terms`. Neither restricts which nodes join. Such an operator never compares the verification code, the fingerprint that shows
+/// whether all operators see the same nodes.
 pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
      every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
      with the other operators before anyone deposits.";

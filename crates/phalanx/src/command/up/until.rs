@@ -11,8 +11,8 @@ pub(in crate::command) const NUMBER: &str = "\nnumber: ";
 /// The last setup step that `phalanx up` performs before it exits. Only set by `phalanx fleet join`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::command) enum Until {
-    /// Print the cluster parameters and the verification code (the "number"), a fingerprint that the operators compare, and then exit. If
-    /// the operator has already confirmed the cluster, exit without printing them.
+    /// Stop `phalanx up` after it prints the proposed cluster's settings and the verification code (the *number*), a fingerprint that the
+    /// operators compare. If the operator has already accepted those settings in an earlier run, stop without printing them.
     Number,
     /// Run the key ceremony, but do not start the node.
     Keys,

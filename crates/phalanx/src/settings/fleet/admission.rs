@@ -1,4 +1,5 @@
-//! Assigns ports to the clusters in a fleet, avoiding any port that another node's own settings already use.
+//! Assigns ports to the nodes that one operator runs for several clusters on one machine, avoiding any port that another node's own
+//! settings already use.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -35,12 +36,12 @@ impl Fleet {
         self.admit_preferring(name, None)
     }
 
-    /// Returns a cluster's ports, assigning and saving them if the cluster is new to the fleet. A new cluster never gets ports that another
-    /// cluster has taken. In order of preference, it gets:
+    /// Returns the ports (P2P, monitoring and validator API) of this operator's node in the cluster `name`, assigning and saving them if it
+    /// has none yet. It never gets ports that another of the operator's nodes has taken. In order of preference, it gets:
     ///
-    /// 1. The ports in its node's own settings.
+    /// 1. The ports in its own settings.
     /// 2. `previous`, the ports that it had on another machine.
-    /// 3. The lowest-numbered set that is free on this machine.
+    /// 3. The lowest such set of three ports that is free on this machine.
     pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;

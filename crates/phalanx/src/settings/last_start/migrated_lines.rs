@@ -1,12 +1,14 @@
-//! Handles *migrated lines* in `phalanx.toml`. Release 0.7.0 remembered command-line flags between starts, and the upgrade writes those
-//! flags into that file.
+//! Handles *migrated lines* in `phalanx.toml`. Phalanx 0.7.0 remembered command-line flags between starts, and the upgrade turns each such
+//! flag into a line in that file.
 //!
-//! As in 0.7.0, some of them stop applying when a related setting changes. For example, beacon node headers stop applying when the beacon
-//! nodes change. The next start then comments the line out, unless the operator has edited it. An edited line becomes an ordinary setting,
-//! except that headers stay tied to their beacon nodes.
+//! As in 0.7.0, some of these flags stop applying when a related setting changes, and the next start comments them out. For example,
+//! `beacon-node-headers` stops applying when the beacon nodes change.
 //!
-//! To detect this, each line ends in a comment with checksums of its value and of the related settings. No other state is needed, so the
-//! check works after a crash, after a downgrade, and in a read-only file.
+//! If the operator edits a migrated line, it becomes an ordinary setting and is never commented out. An edited `beacon-node-headers` is
+//! still sent only to the original beacon nodes, because it may contain API keys.
+//!
+//! Each migrated line ends in a comment with checksums of its value and of the related settings, which reveal such edits and changes. No
+//! other state is needed, so this works after a crash, after a downgrade, and in a read-only file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -26,8 +28,12 @@ pub(in crate::settings) const MARK: &str = " # migrated: ";
 /// A migrated setting is dropped if a setting that it depends on has changed, so each one must come after its dependencies.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// Settings that an opposing command-line flag disables, if they were written into `phalanx.toml` automatically during the upgrade from
-/// 0.7.0. `--validator-api-address` disables `no-validator-api`, and `--confine=false` disables `require-confinement`.
+/// Settings that are ignored if the command line asks for the opposite:
+///
+/// - `no-validator-api`, if `--validator-api-address` is passed;
+/// - `require-confinement` (require the sandbox), if `--confine=false` is passed.
+///
+/// This applies only if the upgrade from 0.7.0 added the setting to `phalanx.toml`, not if the operator wrote it.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
 /// A setting migrated from release 0.7.0 that has been read from `phalanx.toml`, but not applied yet.
@@ -36,11 +42,11 @@ const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 /// only be checked once all flags, environment variables and config files have been read.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// Checksums of this setting and of the settings that it depends on, taken when the upgrade from release 0.7.0 wrote it into
-    /// `phalanx.toml`. They reveal later changes, after which the setting may no longer apply.
+    /// Checksums of `setting` and of the settings that it depends on, as they were when the upgrade from 0.7.0 added it to `phalanx.toml`.
+    /// If the current values differ, `setting` may no longer apply. For example, `beacon-node-headers` depends on the list of beacon nodes.
     ///
-    /// `None` for a `beacon-node-headers` setting that the operator has edited, for example to rotate an API key. Such headers still apply,
-    /// but only to the original beacon nodes.
+    /// `None` if `setting` is `beacon-node-headers` and the operator has edited it, for example to rotate an API key. Edited headers still
+    /// apply, but only to the original beacon nodes.
     checksums: Option<String>,
 }
 
@@ -61,10 +67,10 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Formats the `phalanx.toml` line for a command-line flag that release 0.7.0 had saved for later starts.
+    /// Formats the `phalanx.toml` line for a command-line flag that Phalanx 0.7.0 had saved for later starts.
     ///
-    /// A trailing comment holds checksums of the value and of any related settings, so that later changes can be detected. For example, the
-    /// line for beacon node headers includes a checksum of the beacon node URLs.
+    /// The line ends in a comment with checksums of the value and of any related settings. A later start uses them to tell whether the line
+    /// was edited or is outdated. For example, a line with beacon node headers is outdated once the beacon node URLs change.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -72,8 +78,9 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Sets aside the settings migrated from release 0.7.0 whose validity depends on other settings. For example, migrated beacon node
-    /// headers are valid only while the beacon nodes stay the same.
+    /// Sets aside the migrated settings whose validity depends on other settings. A migrated setting is a command-line flag that Phalanx
+    /// 0.7.0 had saved, and that the upgrade wrote into the config file. For example, migrated beacon node headers are valid only while the
+    /// beacon nodes stay the same.
     ///
     /// `settings` is the content of the config file at `path`. The affected entries move from there to `self.deferred`, to be checked once
     /// all flags, environment variables and config files have been read.
@@ -96,13 +103,13 @@ impl Settings {
         }
     }
 
-    /// Applies the settings in `self.deferred`. Release 0.7.0 had saved them from earlier starts, and the upgrade moved them into
-    /// `phalanx.toml`. Their validity depends on other settings, so call this after all flags, environment variables and config files have
-    /// been read.
+    /// Applies the flags that Phalanx 0.7.0 remembered between starts, and that the upgrade moved into `phalanx.toml`. They depend on other
+    /// settings, so they wait in `self.deferred`. Call this after all flags, environment variables and config files have been read.
     ///
-    /// A setting is skipped with a warning if the command line contradicts it, or if a related setting has changed since the upgrade. For
-    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed. The old list of beacon nodes is kept only to detect
-    /// that, and is never applied.
+    /// A flag is skipped with a warning if the command line contradicts it, or if a related setting has changed since the upgrade. For
+    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed.
+    ///
+    /// A migrated `beacon-node-endpoints` is never applied. It only records which beacon nodes the headers were meant for.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -147,11 +154,11 @@ impl Settings {
 
     /// Returns true if the command line clears the setting `name` by passing an empty value.
     ///
-    /// In release 0.7.0, that permanently deleted the setting's saved value. The upgrade moved such values into `phalanx.toml`, so the
-    /// caller can now comment out the line there.
+    /// Phalanx 0.7.0 remembered flags between starts, and an empty value made it forget one. The upgrade moved those flags into
+    /// `phalanx.toml`, so the caller gets the same effect by commenting the flag out there.
     ///
-    /// A non-empty value only overrides that line for one start. Removing the line in that case would be unsafe: a later start could, for
-    /// example, use the wrong slashing DB.
+    /// A non-empty value overrides the file for one start only, and must not remove the flag from it. A later start could otherwise use the
+    /// wrong slashing DB, for example.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
@@ -161,8 +168,14 @@ impl Settings {
         name != ENDPOINTS && (is_given_as_empty || self.emptied.iter().any(|emptied| emptied == name))
     }
 
-    /// Comments out the lines that the upgrade from 0.7.0 wrote into `phalanx.toml` and that no longer apply to the node being started.
-    /// This keeps those lines from taking effect again.
+    /// Comments out the lines in `phalanx.toml` that no longer apply, so that they cannot take effect again. Only affects lines that
+    /// Phalanx itself added when upgrading from 0.7.0.
+    ///
+    /// Such a line stops applying in any of these cases:
+    ///
+    /// - A related setting has changed, such as the beacon nodes for `beacon-node-headers`.
+    /// - A command-line flag asks for the opposite.
+    /// - The command line passes an empty value for the same setting.
     pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
         let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
         let mut outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
@@ -189,8 +202,10 @@ impl Settings {
     }
 }
 
-/// Comments out the machine-specific addresses that the upgrade from 0.7.0 wrote into `phalanx.toml`. `text` is that file's content from a
-/// backup, which may come from another machine. Returns the new text, and the removed addresses by flag name.
+/// Comments out machine-specific addresses in `text`, a `phalanx.toml` from a backup that may come from another machine. Returns the new
+/// text, and the commented-out addresses by flag name.
+///
+/// Lines that the operator wrote are left alone. Only those that Phalanx itself added when upgrading from 0.7.0 are affected.
 pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTreeMap<String, String>) {
     comment_out(text, |name| MACHINE.contains(&name))
 }

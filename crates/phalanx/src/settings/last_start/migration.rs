@@ -24,8 +24,9 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// The flags for the validator API's TLS files and listen address. If release 0.7.0 saved these flags and one of the files no longer
-/// exists, none of them is migrated into `phalanx.toml`. Keeping only the address could expose the API to other machines without TLS.
+/// The flags for the validator API's TLS files and listen address. Phalanx 0.7.0 saved flags between starts, and the upgrade moves them
+/// into `phalanx.toml`. If one of the TLS files no longer exists, it drops all four flags, because keeping only the address could expose
+/// the API to other machines without TLS.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -43,9 +44,9 @@ pub(super) const MACHINE: &[&str] = &[
 /// Release 0.7.0 saved flags for reuse at the next start. Saved values of these flags are dropped if the list of beacon nodes has changed.
 pub(super) const COUNTS: &[&str] = &["beacon-node-quorum", "beacon-node-clients"];
 
-/// Dependencies between the flags migrated from release 0.7.0, as `(settings, dependents)` pairs. If any of the `settings` changes, the
-/// saved values of the `dependents` stop applying. This keeps credentials, such as beacon node headers, from being sent to a different
-/// server.
+/// Dependencies between the command-line flags that Phalanx 0.7.0 saved for later starts, as `(settings, dependents)` pairs. If any of the
+/// `settings` changes, the saved values of the `dependents` stop applying. This keeps credentials, such as beacon node headers, from being
+/// sent to a different server.
 pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
     (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS]),
     (&[ENDPOINTS, FALLBACKS, SPARES], COUNTS),
@@ -90,8 +91,12 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
-    /// Returns the flags saved by release 0.7.0 that must not apply to this start, because the command line contradicts them.
-    /// `--validator-api-address` contradicts `no-validator-api`, and `--confine=false` contradicts `require-confinement`.
+    /// Returns the names of the settings that the current command line contradicts:
+    ///
+    /// - `no-validator-api`, if `--validator-api-address` is passed;
+    /// - `require-confinement` (require the sandbox), if `--confine=false` is passed.
+    ///
+    /// Phalanx 0.7.0 remembered flags between starts. The caller ignores these settings if they were carried over that way.
     pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
         let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let mut contradicted = Vec::new();
@@ -118,8 +123,8 @@ impl Settings {
         }
     }
 
-    /// Returns a note that lists the flags which release 0.7.0 remembered from earlier starts, and which are not migrated yet. These flags
-    /// are in effect although they appear neither on the command line nor in a config file.
+    /// Returns a note that lists the flags which Phalanx 0.7.0 saved from earlier starts, and which have not been moved into `phalanx.toml`
+    /// yet. These flags are in effect although they appear neither on the command line nor in a config file. `None` if there are none.
     pub(in crate::settings) fn unmigrated_note(&self, directory: &Path) -> Option<String> {
         if self.unmigrated.is_empty() {
             return None;
@@ -131,11 +136,11 @@ impl Settings {
         ))
     }
 
-    /// Notes in `start`, the new content of `last-start.toml`, which flags a later start must still move into `phalanx.toml`. These are the
-    /// flags that release 0.7.0 saved and that are still in use.
+    /// Copies the list of flags that still await migration into `start`, the new content of `last-start.toml`. These are flags that Phalanx
+    /// 0.7.0 remembered between starts, and that are still in use but not in `phalanx.toml` yet.
     ///
-    /// If `phalanx up` is given no beacon node, it reuses all flags of the previous start, so the move can wait. The first `phalanx up`
-    /// that is given a beacon node would lose these flags, so it moves them.
+    /// The migration can wait while `phalanx up` runs without a beacon node setting, because it then reuses all of `last-start.toml`. With
+    /// a beacon node setting it discards the saved flags, so the first such run moves them into `phalanx.toml`.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {

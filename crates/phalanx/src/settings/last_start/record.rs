@@ -45,10 +45,13 @@ pub(super) struct Legacy {
     /// The names of the command-line flags that release 0.7.0 saved for reuse by later runs of `phalanx up`, and that have not yet been
     /// moved into `phalanx.toml`.
     pub(super) flags: BTreeSet<String>,
-    /// The beacon node and remote signer settings that `phalanx.toml` had at the node's last start, by flag name. Used to detect changes
-    /// when migrating the flags that release 0.7.0 saved, so that a flag meant for one server is not applied to another.
+    /// The beacon node and remote signer settings that `phalanx.toml` had at the node's last start, by flag name.
+    ///
+    /// They show whether the operator has since switched servers. If so, flags saved for the old server, such as its HTTP headers, must not
+    /// be carried over to the new one.
     pub(super) own_file: BTreeMap<String, String>,
-    /// Whether `last-start.toml` was restored from a backup.
+    /// Whether the file with the saved flags, `last-start.toml`, was restored from a backup. If so, its machine-specific addresses are not
+    /// reused.
     pub(super) is_restored: bool,
 }
 
@@ -148,11 +151,10 @@ impl Legacy {
     }
 }
 
-/// Adds `flags` (names and values) to the text of a `last-start.toml`, except for those that it already sets. Returns `None` if the text is
-/// invalid.
+/// Adds `flags` (names and values) to `text`, the content of `last-start.toml`, which stores the settings of the node's last start. Flags
+/// that it already sets are left unchanged. Returns `None` if `text` is invalid.
 ///
-/// The added flags are marked as awaiting migration, like those that release 0.7.0 saved. A later `phalanx up` can then move them into
-/// `phalanx.toml`.
+/// The added flags are marked so that a later `phalanx up` can move them into `phalanx.toml`.
 pub(in crate::settings) fn with_unmigrated_flags(
     text: &str,
     flags: &BTreeMap<String, String>,
@@ -168,10 +170,11 @@ pub(in crate::settings) fn with_unmigrated_flags(
     Some(start.to_toml())
 }
 
-/// Adds a line to `text`, the content of a `last-start.toml`, that marks the file as restored from a backup.
+/// Marks `text` as restored from a backup, by adding a line to it. `text` is the content of `last-start.toml`, which stores the settings of
+/// the node's last start.
 ///
-/// The backup may come from another machine. So the mark stops the upgrade from release 0.7.0 from copying the file's network addresses
-/// into `phalanx.toml`.
+/// Settings saved by Phalanx 0.7.0 are later copied into `phalanx.toml`. The mark excludes network addresses from that copy, because the
+/// backup may come from another machine.
 pub(in crate::settings) fn mark_restored(text: &mut String) {
     if !text.lines().any(|line| line == OLD_RESTORED) {
         text.insert_str(0, &format!("{OLD_RESTORED}\n"));

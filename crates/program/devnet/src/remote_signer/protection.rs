@@ -1,4 +1,4 @@
-//! The mock remote signer's own slashing protection, independent of the nodes' ledgers.
+//! The mock remote signer's own slashing protection, independent of the nodes' slashing protection databases.
 
 use cluster::GroupKey;
 use eth::{PublicKeyBytes, Root, Slot};

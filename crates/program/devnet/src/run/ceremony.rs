@@ -13,7 +13,8 @@ use tokio::process::Command;
 use super::ports;
 use crate::Error;
 
-/// Runs the ceremony. It creates new validators and writes `node0`, `node1`, … in `directory`.
+/// Runs the distributed key generation ceremony (`phalanx dkg`). It creates new validators and writes the node directories `node0`,
+/// `node1`, … in `directory`.
 pub(super) async fn run(
     program: &Path,
     directory: &Path,

@@ -19,13 +19,13 @@ const NODES_AT_MOST: usize = 13;
 /// simulates nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distance {
-    /// The round-trip time between any two nodes.
+    /// The simulated round-trip time between any two nodes, in milliseconds. `None` adds no latency.
     pub round_trip_ms: Option<u32>,
     /// Each node's upload bandwidth in Mbit/s, shared by all its peer connections.
     pub uplink_mbit: Option<u32>,
     /// One node with a slower network link than the others.
     pub slow_node: Option<SlowNode>,
-    /// The maximum random delay before each beacon node sees each block.
+    /// Each mock beacon node sees each block after a random delay of up to this many milliseconds. `None` adds no random delay.
     pub head_spread_ms: Option<u32>,
     /// The seed for the random delay with which each beacon node sees each block. The field `head_spread_ms` sets the maximum delay.
     pub seed: u64,
@@ -43,7 +43,8 @@ pub struct Distance {
     pub beacon_faults: Vec<BeaconFault>,
 }
 
-/// A node whose simulated network link has its own latency and bandwidth.
+/// A cluster node with a slower simulated network connection than the others. Its latency and bandwidth override the values for the other
+/// nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowNode {
     /// The node's zero-based index.
@@ -64,7 +65,7 @@ pub struct BadBlocks {
 }
 
 impl Distance {
-    /// Returns true if any option differs from the default.
+    /// Returns true if any of the options for simulated network and beacon node conditions differs from its default.
     pub(super) fn is_given(&self) -> bool {
         *self != Distance::default()
     }
@@ -74,7 +75,8 @@ impl Distance {
         self.round_trip_ms.is_some() || self.uplink_mbit.is_some() || self.slow_node.is_some()
     }
 
-    /// Returns true if any option changes beacon node behaviour, which is only possible on the embedded chain.
+    /// Returns true if these options simulate beacon node conditions, such as delays or faults. That is possible only on the devnet's mock
+    /// chain, not on a real one.
     pub(super) fn changes_beacon_nodes(&self) -> bool {
         self.head_spread_ms.or(self.block_at_ms).or(self.build_ms).is_some()
             || !self.bad_blocks.is_empty()
@@ -93,7 +95,8 @@ impl Distance {
         self.slow_node.map(|slow| slow.round_trip_ms).max(self.round_trip_ms).unwrap_or(0)
     }
 
-    /// Returns a node's share of the one-way latency. A message is delayed by the sender's share plus the receiver's.
+    /// Returns the simulated delay at this node's end of a connection. A message's one-way latency is the sender's delay plus the
+    /// receiver's.
     pub(super) fn delay(&self, node: usize) -> Duration {
         let usual = Duration::from_millis(self.round_trip_ms.unwrap_or(0).into()) / 4;
         match self.slow_node.filter(|slow| slow.node == node) {

@@ -1,4 +1,4 @@
-//! Starts the embedded chain for a devnet run, and records which duties the cluster completed on it.
+//! Starts the embedded chain, a mock beacon chain inside the devnet's process, and records which duties the cluster completed on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -21,17 +21,20 @@ use super::timing::Moments;
 use super::{Foreign, Options, selected};
 use crate::{Error, pace};
 
-/// The number of slots to wait before tallying a slot's duties. This gives an aggregate two blocks in which to be included.
+/// The number of slots to wait before tallying a slot's duties. The slot's aggregates can then be included in either of the next two
+/// blocks.
 pub(super) const LAG: u64 = 2;
-/// The base time between starting the nodes and genesis. Half a second per node is added. This suits the two-CPU reference machine of the
-/// benchmark in `pace.rs`, and is scaled up on slower machines.
+/// The minimum time between starting the nodes and genesis, in seconds. More is added for the number of nodes and validators. The value
+/// suits a machine with two idle CPUs, and is scaled up if the benchmark in `pace.rs` finds this machine slower.
 const HEADSTART_SECONDS: u64 = 8;
 /// Extra time before genesis for the nodes to find each other. It is added if they can connect only through a relay, or if some run an
 /// implementation other than Phalanx, such as Charon.
 const HEADSTART_DISCOVERY_SECONDS: u64 = 22;
-/// Extra time before genesis if a beacon node is faulty from the start, so that the nodes are ready for the first slot.
+/// Extra time before genesis if the devnet injects a beacon node fault from the start, so that the nodes are still ready for the first
+/// slot.
 ///
-/// On its first start, a Phalanx node takes six seconds to give up on its primary beacon node. This value doubles that for a margin.
+/// On its first start, a Phalanx node waits six seconds for a faulty primary beacon node before giving up on it. This value doubles that
+/// for a margin.
 const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
 /// Genesis is delayed by this many times the longest simulated round-trip time. With a margin, that lets the nodes connect and check their
 /// slashing DBs against their peers' before the first slot.
@@ -40,8 +43,8 @@ const HEADSTART_ROUND_TRIPS: u64 = 30;
 /// which also slows down the mock chain on the same machine.
 const VALIDATORS_A_SECOND: u64 = 400;
 
-/// The mock beacon chain that runs inside the devnet's process. Also tracks the duties that the cluster should perform but that are not in
-/// the chain's duty schedule, such as requested exits and sync committee aggregations.
+/// The mock beacon chain that runs inside the devnet's process. The chain schedules most of the cluster's duties. This struct also tracks
+/// the expected duties that it does not schedule, such as requested exits and sync committee aggregations.
 pub(super) struct Embedded {
     chain: Chain,
     /// The beacon nodes of each node.
@@ -52,7 +55,7 @@ pub(super) struct Embedded {
     secrets: Arc<Vec<SecretKey>>,
     /// Whether the nodes should send builder registrations, so that the devnet counts a missing one as a missed duty.
     builder: bool,
-    /// The slot whose block the scenario's reorg drops.
+    /// The slot whose block is orphaned by the simulated reorg, or `None` if the run has no reorg.
     left_behind: Option<Slot>,
     has_sync_duties: bool,
     exits: BTreeMap<Slot, Vec<ValidatorIndex>>,
@@ -88,10 +91,11 @@ async fn headstart_seconds(options: &Options, validators: usize) -> u64 {
 }
 
 impl Embedded {
-    /// Starts the chain, with genesis far enough ahead for the nodes to be ready. Its blocks include only aggregated attestations.
+    /// Starts the mock chain, with genesis far enough ahead for the nodes to be ready. As on a large network, its blocks include an
+    /// attestation only if an aggregator submitted it.
     ///
-    /// `making` is how long it took to create the cluster's files. With many validators or a slow machine, the nodes need about as long
-    /// again to verify them and fetch their first duties.
+    /// `making` is how long it took to create the cluster's files. Genesis is delayed by that much, because with many validators or a slow
+    /// machine, the nodes need about as long to verify the files and fetch their first duties.
     pub(super) async fn start(options: &Options, files: &Files, making: Duration) -> Result<Embedded, Error> {
         let keys = files.group_keys().to_vec();
         let headstart = headstart_seconds(options, keys.len()).await;
@@ -258,7 +262,7 @@ impl Embedded {
         }
     }
 
-    /// Adds the slot's proposal, attestation and aggregation duties to `due`.
+    /// Appends the slot's expected proposal, attestation and aggregation duties to the list `due`, each with its result from `outcome`.
     fn add_votes(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         due.push(Due {
             kind: DutyKind::Proposer,
@@ -333,7 +337,7 @@ impl Embedded {
         self.left_behind != Some(slot)
     }
 
-    /// Adds the slot's sync committee messages and contributions to `due`.
+    /// Appends the slot's expected sync committee messages and contributions to the list `due`, each with its result from `outcome`.
     fn add_sync(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         let begin_ns = Some(head_or(outcome, self.spec.sync_message_due_ns(slot)));
         due.extend(outcome.sync_members.iter().map(|member| Due {
@@ -416,7 +420,8 @@ fn block(proposal: &Proposed) -> BlockRecord {
     BlockRecord { blinded, blobs, fees_right: fee_recipient == FEE_RECIPIENT }
 }
 
-/// Returns when an attestation or sync message duty starts: when the block is imported, or at `due_ns` if that is earlier.
+/// Returns when an attestation or sync message duty starts: when the slot's block is imported, or at `due_ns` if that is earlier or there
+/// is no block. Both `due_ns` and the result are in nanoseconds into the slot.
 fn head_or(outcome: &SlotOutcome, due_ns: i64) -> i64 {
     outcome.proposal.map_or(due_ns, |proposal| proposal.imported_ns.min(due_ns))
 }

@@ -60,7 +60,10 @@ impl BeaconFault {
     }
 }
 
-/// Parses `NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]]`.
+/// Parses `NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]]`. `NODES` selects cluster nodes, and `ENDPOINTS` selects among each one's beacon nodes,
+/// by zero-based index or `all`. `FROM` and `UNTIL` are the fault's first and last slot.
+///
+/// For example, `1,2/0=stale@8-15` makes the first beacon node of nodes 1 and 2 stale in slots 8 to 15.
 impl FromStr for BeaconFault {
     type Err = String;
 

@@ -94,7 +94,7 @@ impl Files {
         &self.group_keys
     }
 
-    /// Takes each node's key shares. A second call returns an empty list.
+    /// Moves the in-memory key shares out of `self`, as one list per node. A second call returns an empty list.
     pub fn take_shares(&self) -> Vec<Vec<SecretKey>> {
         std::mem::take(&mut self.shares.lock())
     }

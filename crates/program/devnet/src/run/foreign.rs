@@ -15,7 +15,8 @@ pub struct Foreign {
 pub const PLACEHOLDERS: [&str; 8] =
     ["node", "dir", "beacon-node", "validator-api", "monitoring", "p2p", "peers", "relay"];
 
-/// A placeholder that expands to all the arguments that the devnet would pass to `phalanx`. Used for other Phalanx builds.
+/// A placeholder in an external program's command. It expands to all the arguments that the devnet would pass to `phalanx`, and is used
+/// when that program is a different build of Phalanx, such as an older release.
 const RUN: &str = "{run}";
 
 /// One node's placeholder values, in the order of [`PLACEHOLDERS`].

@@ -32,8 +32,8 @@ const SOCKET_BYTES: u32 = 128 << 10;
 /// The maximum number of data chunks that a proxy holds back to simulate latency, per direction of a connection. This is more than the
 /// highest simulated latency requires.
 const TURNS_ON_THE_WAY: usize = 1024;
-/// The source address of the proxies' outgoing connections. Nothing listens on this loopback address. So if a node dials the address that
-/// it observes for a peer, the dial fails instead of bypassing the simulated link.
+/// The source address for outgoing connections of the TCP proxies that simulate network latency and bandwidth. Nothing listens on this
+/// loopback address. So if a node dials the address that a peer's connection came from, the dial fails instead of bypassing the proxies.
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// The delay before retrying a failed `accept`, for example when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -42,8 +42,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// programs exits.
 pub(super) struct Lines {
     ends: Vec<Arc<End>>,
-    /// The addresses on which the nodes and relays really listen. Nodes must not dial them directly, but through the TCP proxies that
-    /// simulate the network.
+    /// The listen addresses of the nodes and relays. Nodes must reach them only through the TCP proxies that simulate the network.
     targets: Mutex<Vec<SocketAddr>>,
     proxies: Mutex<JoinSet<()>>,
 }
@@ -98,7 +97,8 @@ impl Lines {
         self.ends.iter().map(|end| end.sent.load(Ordering::Relaxed)).collect()
     }
 
-    /// Returns an address that a program has connected to directly, bypassing the simulated links. Only works on Linux.
+    /// Returns the listen address of a node or relay that some process has connected to directly, bypassing the proxies that simulate the
+    /// network. `None` if there is no such connection. Only works on Linux.
     pub(super) fn bypassed(&self) -> Option<SocketAddr> {
         bypassed(&std::fs::read_to_string("/proc/net/tcp").ok()?, &self.targets.lock())
     }

@@ -14,7 +14,7 @@ pub(super) struct Load {
     pub(super) endpoints: Vec<Vec<EndpointLoad>>,
 }
 
-/// The load on one beacon node.
+/// How many requests one mock beacon node received, and how many published blocks it built.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EndpointLoad {
     /// Request counts, keyed by HTTP method and route.

@@ -86,7 +86,8 @@ impl Nodes {
         Nodes::prepare_with(options, files, &Access::new(&Distance::default(), &beacon_nodes, relay))
     }
 
-    /// Like [`Nodes::prepare`], but with separate beacon nodes for each node and optional simulated network links.
+    /// Finds free ports and builds the nodes' command lines. Unlike [`Nodes::prepare`], it takes separate beacon nodes for each node, and
+    /// optional simulated network links, from `access`.
     pub(super) fn prepare_with(options: &Options, files: &Files, access: &Access) -> Result<Nodes, Error> {
         let count = usize::from(options.nodes);
         let addresses = ports::free(3 * count)?;
@@ -396,8 +397,8 @@ impl Surroundings<'_> {
         Ok(arguments.into_iter().chain(flags).collect())
     }
 
-    /// Returns this node's values, such as its index, directory and addresses, to substitute into the command template of an external
-    /// program.
+    /// Returns this node's values for the placeholders, such as `{node}` and `{dir}`, in the command line of an external program that runs
+    /// the node.
     fn values(&self) -> Values {
         [
             self.index.to_string(),

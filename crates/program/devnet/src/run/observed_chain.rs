@@ -60,7 +60,8 @@ impl ObservedChain {
         }
     }
 
-    /// Returns the number of slots to wait before tallying a slot's duties.
+    /// Returns the number of slots to wait before counting a slot's duties as done or missed. This leaves time for blocks to include the
+    /// duties' messages.
     pub(super) fn lag(&self) -> u64 {
         match self {
             ObservedChain::Embedded(_) => super::embedded::LAG,
@@ -68,7 +69,8 @@ impl ObservedChain {
         }
     }
 
-    /// Describes the duties that cannot be observed on this chain, if any.
+    /// Returns report text that lists what a real chain's blocks do not reveal, such as aggregation duties and arrival times. `None` for
+    /// the mock chain, which sees every message.
     pub(super) fn not_observed(&self) -> Option<&'static str> {
         match self {
             ObservedChain::Embedded(_) => None,
@@ -84,7 +86,8 @@ impl ObservedChain {
         }
     }
 
-    /// Precomputes the slot's expected duties that are slow to determine.
+    /// Computes which validators must aggregate sync committee messages in the slot. This is done in advance because it is slow for large
+    /// committees. Does nothing on a real chain.
     pub(super) async fn prepare(&mut self, slot: Slot) {
         if let ObservedChain::Embedded(chain) = self {
             chain.find_contributors(slot).await;

@@ -27,7 +27,8 @@ pub struct Options {
     pub slots: u64,
     /// The embedded chain's slot duration in milliseconds.
     pub slot_ms: u64,
-    /// How many times slower than usual the nodes are expected to be, for example under an emulator.
+    /// How many times slower than usual the nodes are expected to be, for example under an emulator. It multiplies the time that they get
+    /// to start up before the mock chain's genesis.
     pub pace_factor: u8,
     /// Preset of the embedded chain.
     pub preset: Preset,
@@ -35,25 +36,29 @@ pub struct Options {
     pub slots_per_epoch: Option<u64>,
     /// A fork to schedule on the embedded chain after genesis.
     pub fork: Option<LaterFork>,
-    /// External programs that run some of the nodes. If the program is a build of Phalanx, its nodes sign as `signed_by` says. Any other
-    /// program's nodes always sign through a validator client.
+    /// Other programs to launch for particular nodes, such as Charon or another Phalanx build. All remaining nodes run the usual `phalanx`
+    /// executable.
+    ///
+    /// The `signed_by` option, which selects what signs with the key shares, also applies to other Phalanx builds. Other clients, such as
+    /// Charon, always use a validator client.
     pub foreign: Vec<Foreign>,
     /// Simulated network links between the nodes, and beacon node delays and faults.
     pub distance: Distance,
     /// Overrides for the consensus and execution clients that particular mock beacon nodes report to the Phalanx nodes. Beacon nodes
     /// without an override report a diverse mix.
     pub clients: Vec<NamedClients>,
-    /// Extra `phalanx run` arguments for the nodes that run `node_program`.
+    /// Extra `phalanx run` arguments for the nodes. They are not passed to nodes that an external program runs.
     pub node_flags: Vec<String>,
     /// If true, the nodes get no peer addresses and must connect through a relay.
     pub relay_only: bool,
-    /// An existing relay to use, instead of one started by the devnet.
+    /// An existing libp2p relay for the nodes to connect through, instead of one started by the devnet.
     pub relay: Option<Url>,
-    /// Whether the nodes create the validators' keys in a ceremony.
+    /// Whether the nodes create the validators' keys in a distributed key generation ceremony. Otherwise the devnet splits interop keys
+    /// into shares.
     pub ceremony: bool,
     /// What signs with the key shares: validator clients, the nodes themselves, or remote signers.
     pub signed_by: SignedBy,
-    /// Whether blocks come from builders.
+    /// Whether blocks come from external (MEV) builders, instead of being built locally by the beacon nodes.
     pub builder: bool,
     /// The number of blobs in each block of the embedded chain.
     pub blobs: usize,
@@ -74,7 +79,7 @@ pub struct Options {
     /// Validators with this index or a higher one are in at most one sync subcommittee of the devnet's mock chain, as nearly all are on a
     /// large network. Other validators may be in several.
     pub one_subcommittee_from: Option<ValidatorIndex>,
-    /// Whether the embedded chain assigns no sync committee duties.
+    /// If true, the devnet's mock chain assigns no sync committee duties.
     pub no_sync_duties: bool,
     /// The slot in which the devnet starts to replace the highest-numbered operator with a new one. `None` for no replacement.
     pub replace: Option<Slot>,
@@ -131,7 +136,8 @@ impl Options {
         }
     }
 
-    /// Returns the recommended slot duration for these options, in milliseconds.
+    /// Returns a slot duration, in milliseconds, that keeps the run short but leaves enough time for duties, even during the scheduled node
+    /// outages. With simulated network or beacon node conditions, it returns the real slot duration.
     pub fn good_slot_ms(&self) -> u64 {
         match self.most_dead() {
             // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
@@ -384,13 +390,14 @@ impl Options {
 
     /// Returns the shortest slot duration at which duties still succeed during the scheduled node outages.
     ///
-    /// Each consensus leader that is down costs a fixed round timeout: one second, or 1.5 seconds for a proposal. The total must fit into a
-    /// third of a slot, or a quarter in Gloas, for two reasons:
+    /// Consensus waits out one round timeout for each leader that is down: one second, or 1.5 seconds for a block proposal. These timeouts
+    /// together must fit into a third of a slot, or a quarter in Gloas, for two reasons:
     ///
-    /// - Sync committee members sign at that point in the slot. If the block comes later, they see different heads.
-    /// - Aggregates and sync contributions are made in the last third or quarter, and only the next block can include them.
+    /// - A block must arrive within that time, or sync committee members sign different heads.
+    /// - Aggregates and sync contributions have only that much time before the next block, and only that block can include them.
     ///
-    /// A run with simulated network delays (`distance`) is exempt, because it measures whether its slots are long enough.
+    /// Outages are ignored if the run simulates network delays (`distance`). Such a run measures whether its slots are long enough, so it
+    /// may use slots that are too short.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {

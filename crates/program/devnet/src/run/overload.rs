@@ -9,8 +9,8 @@ use eth::Slot;
 /// The machine counts as overloaded in a slot if a CPU scheduling delay of the nodes or the devnet exceeds the slot duration divided by
 /// this number.
 const TOLERATED_PART: u32 = 4;
-/// The slot duration of real chains, in milliseconds. After an overloaded run, the devnet suggests longer slots, up to this duration. But
-/// it always suggests at least twice the current duration, even if that exceeds this limit.
+/// The slot duration of real chains, in milliseconds. After an overloaded run, the devnet suggests longer slots. The suggestion is capped
+/// at this value or at twice the current slot duration, whichever is greater.
 const REAL_SLOT_MS: u64 = 12_000;
 
 /// The CPU scheduling delays measured in one slot, both for the cluster's node processes and for the devnet process that runs them.
@@ -43,7 +43,7 @@ pub(super) struct WaitMeter {
 }
 
 impl WaitMeter {
-    /// Returns how long these processes waited for a CPU since the last reading, on average.
+    /// Returns how long the processes with these IDs waited for a CPU since the last call, averaged over the processes.
     pub(super) fn read(&mut self, processes: &[u32]) -> Duration {
         self.advance(processes.iter().map(|process| threads(*process).collect()).collect())
     }
@@ -51,7 +51,8 @@ impl WaitMeter {
     /// Stores a new reading, and returns how long the processes have waited for a CPU since the previous one. `processes` maps each
     /// process's thread IDs to their cumulative wait in nanoseconds.
     ///
-    /// The result is the average, over all processes, of each one's longest-waiting thread. A new thread is measured from its start.
+    /// A process's wait is that of its longest-waiting thread. The result is the mean of these waits. A new thread is measured from its
+    /// start.
     fn advance(&mut self, processes: Vec<BTreeMap<u32, u64>>) -> Duration {
         let since = |(thread, now): (&u32, &u64)| {
             now.saturating_sub(self.waited_ns.get(thread).copied().unwrap_or(0))
@@ -124,7 +125,8 @@ impl Overload {
         self.affected.contains(&slot)
     }
 
-    /// Returns the slot duration to recommend: enough whole seconds to tolerate the worst delay, and at least twice the current duration.
+    /// Returns the slot duration to recommend: enough whole seconds to tolerate the run's worst CPU scheduling delay, up to the real slot
+    /// duration. The result is always at least twice the current duration.
     fn advised_slot_ms(&self) -> u64 {
         let enough = (self.worst.longest() * TOLERATED_PART).as_millis().next_multiple_of(1000);
         u64::try_from(enough)

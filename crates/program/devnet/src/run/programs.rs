@@ -15,15 +15,16 @@ const METRICS_BYTES: usize = 4 << 20;
 /// Statistics for one client implementation, such as Phalanx or Charon, summed over the running nodes that use it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProgramRecord {
-    /// The number of running nodes that use this client implementation.
+    /// The number of running nodes that use the program which this record describes, such as Phalanx or Charon.
     pub(crate) nodes: u32,
     /// The total CPU time of the program's nodes since the first slot. Like [`ProgramRecord::memory`], only measured on Linux.
     pub(crate) processor: Duration,
     /// The sum of each node's peak memory use, in bytes.
     pub(crate) memory: u64,
-    /// The total bytes that the nodes of this client implementation have sent to peers, according to their metrics.
+    /// The total bytes that the nodes running this program (such as Phalanx or Charon) have sent to peers, according to their metrics.
     pub(crate) sent: u64,
-    /// The consensus durations measured by the nodes of this client implementation.
+    /// A histogram of how long the nodes running this program (such as Phalanx or Charon) took to reach consensus on duties, according to
+    /// their metrics.
     pub(crate) decisions: Decisions,
 }
 

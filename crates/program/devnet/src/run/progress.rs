@@ -22,14 +22,14 @@ pub enum Progress {
     },
     /// The nodes and validator clients are starting.
     Starting {
-        /// The chain's Beacon API.
+        /// The Beacon API URL of the chain that the devnet runs on, whether mock or real.
         beacon_node: Url,
         /// The directory with the cluster's files.
         directory: PathBuf,
     },
     /// All nodes and validator clients are ready.
     Ready {
-        /// The first slot that the report covers.
+        /// The first slot whose duties count towards the run's final report.
         first: Slot,
         /// The time until the first slot starts.
         until: Duration,
@@ -65,7 +65,7 @@ pub enum Progress {
     },
     /// The operator replacement is complete: the nodes with the new key shares are signing, and the old nodes have been stopped.
     TakenOver,
-    /// The validator clients have submitted a validator's exit.
+    /// The devnet's validator clients have submitted a voluntary exit for `validator` to their nodes.
     Exiting {
         /// The exiting validator.
         validator: ValidatorIndex,
@@ -75,7 +75,7 @@ pub enum Progress {
     /// The devnet itself woke up late: the machine is overloaded, or was suspended. Duties missed now are not the
     /// cluster's fault.
     Stalled {
-        /// The slot in which the devnet's main loop woke up late.
+        /// The slot whose end the devnet's main loop was waiting for when it woke up late.
         slot: Slot,
         /// How long after the end of the slot the devnet's main loop resumed, whether it overslept or was still busy.
         late: Duration,

@@ -1,4 +1,4 @@
-//! Waits until the cluster is ready.
+//! Waits at the start of a devnet run until every node reports that it is ready and every validator client has fetched its duties.
 
 use std::time::Duration;
 

@@ -19,7 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// have a later deadline, so they get about an epoch instead.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log messages that indicate a missed duty. Releases up to 0.7.0 only log the last one, as a warning whose repeats are suppressed.
+/// The log messages that indicate a missed duty. Phalanx 0.7.0 and earlier use only `duty missed`, and suppress repeats of that warning, so
+/// they may not log every miss.
 const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
 
 const NO_REASON: &str = "no running Phalanx node expected this duty";

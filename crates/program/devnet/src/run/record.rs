@@ -26,9 +26,10 @@ pub(super) struct Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Due {
     pub(super) kind: DutyKind,
-    /// The validator, if it is known.
+    /// The validator that had to perform the duty. `None` if unknown, such as for a missing aggregate whose aggregator the chain cannot
+    /// identify.
     pub(super) validator: Option<ValidatorIndex>,
-    /// When the duty could start, in nanoseconds into the slot. `None` if it has no defined start.
+    /// When the duty could start, in nanoseconds into the slot. Its latency is measured from this time. `None` if it has no defined start.
     pub(super) begin_ns: Option<i64>,
     /// When the duty's message reached the chain, in nanoseconds into the slot. Zero if the time is unknown, and `None` if it never
     /// arrived.

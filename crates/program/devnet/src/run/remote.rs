@@ -29,7 +29,7 @@ pub(crate) struct Remote {
     inclusion: Inclusion,
     /// The cluster's validators.
     own: BTreeMap<ValidatorIndex, GroupKey>,
-    /// The exits that were requested, with the slot of the request.
+    /// The voluntary exits that the devnet has requested and expects to see on the chain, each with the slot of the request.
     exits: BTreeSet<(Slot, ValidatorIndex)>,
     status: ChainStatus,
 }

@@ -31,7 +31,7 @@ pub(super) enum Replacement {
     Waiting(Box<NextCluster>),
 }
 
-/// The cluster that takes over after an operator replacement.
+/// The new cluster, with new key shares, that results from replacing an operator. It takes over signing from the old cluster.
 pub(super) struct NextCluster {
     pub(super) nodes: Nodes,
     pub(super) signing: Signing,
@@ -78,7 +78,8 @@ impl Replacement {
     }
 }
 
-/// Returns the first epoch in which the new key shares may sign, according to their signing history.
+/// Returns the first epoch in which the new key shares may sign. This is the epoch after the highest attestation target in the slashing
+/// protection history that the key ceremony wrote into the directory `node`.
 fn first_epoch(node: &Path) -> Result<Epoch, Error> {
     let history = ledger_setup::read_history(&node.join(names::SIGNING_HISTORY))?;
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
@@ -87,7 +88,8 @@ fn first_epoch(node: &Path) -> Result<Epoch, Error> {
         .ok_or_else(|| Error::NotReady("the new key shares have no start epoch".to_owned()))
 }
 
-/// Runs `phalanx edit replace-operator` on the joining node and on every old node except the last.
+/// Runs the key ceremony, `phalanx edit replace-operator`, for the new operator and the remaining ones. The last node in `old` belongs to
+/// the operator being replaced, and does not take part.
 async fn run_ceremony(
     program: &Path,
     old: &[PathBuf],

@@ -70,7 +70,7 @@ pub struct Report {
 /// The maximum number of rejected messages listed in the report.
 const REJECTIONS_SHOWN: usize = 16;
 
-/// The rows of the table, in the order of the duties in a slot.
+/// The duty kind and label of each row in the report's table of duties, in the order of the duties in a slot.
 const ROWS: [(DutyKind, &str); 11] = [
     (DutyKind::Proposer, "proposals"),
     (DutyKind::Attester, "attestations"),
@@ -114,7 +114,8 @@ impl Report {
         self.checks.as_ref().map_or(0, |checks| checks.counts.slashable)
     }
 
-    /// Returns the number of attestations whose source or target is on a fork that the chain considers invalid.
+    /// Returns the number of attestations whose source or target is on a simulated non-canonical branch, which only faulty mock beacon
+    /// nodes follow.
     pub fn other_fork_votes(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.other_fork)
     }
@@ -228,8 +229,8 @@ impl Report {
         self.problem_lines_around(missed)
     }
 
-    /// Lists the problems for the text report, with missed duties grouped by cause. An overloaded machine is reported separately, in the
-    /// first line.
+    /// Returns the text report's lines about what went wrong in the run, with missed duties grouped by cause. They do not include the
+    /// notice that the machine was overloaded, which goes in the report's first line.
     fn grouped_problem_lines(&self) -> Vec<String> {
         // A busy machine can hide a bug, so the nodes' reasons are shown for its slots too.
         let mut missed = reasons::lines_by_cause(self.tally.missed.iter().zip(&self.missed));

@@ -9,7 +9,7 @@ use crate::Error;
 /// Selects who holds a devnet's key shares and signs with them: validator clients, the nodes themselves, or remote signers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SignedBy {
-    /// Each node has a separate validator client.
+    /// A validator client holds each node's key shares and signs with them. Every node has its own client.
     #[default]
     Client,
     /// Each node signs with its own keystores.
@@ -65,7 +65,8 @@ impl SignedBy {
     }
 }
 
-/// Copies the keystores of some validators, with their passwords.
+/// Copies the keystores that `is_wanted` selects, with their password files. `is_wanted` receives the number at the end of each file's
+/// name, such as 3 for `keystore-3.json`.
 fn copy_part(from: &Path, to: &Path, is_wanted: impl Fn(usize) -> bool) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {

@@ -23,7 +23,8 @@ pub struct Duties {
     pub done: u64,
     /// The number of duties whose message arrived after the end of their slot.
     pub late: u64,
-    /// The fraction of these duties whose message was included in a canonical block. `None` for duty kinds that blocks do not include.
+    /// The fraction of the expected duties of this kind whose message was included in a canonical block. `None` for duty kinds that blocks
+    /// do not include.
     pub included: Option<Fraction>,
     /// The time from each duty's start to the arrival of its first valid message.
     pub latencies: Latencies,
@@ -47,7 +48,7 @@ pub struct Blocks {
     pub full: u64,
     /// The total number of blobs in the cluster's blocks.
     pub blobs: u64,
-    /// The fraction of blocks with the cluster's fee recipient.
+    /// The fraction of the cluster's proposed blocks that have its configured fee recipient.
     pub fees_right: Fraction,
 }
 
@@ -69,7 +70,7 @@ pub struct Tally {
     pub right_heads: Option<Fraction>,
     /// The counts of attestations with a wrong head, target or source, including rejected ones. `None` if unknown.
     pub wrong_votes: Option<WrongVotes>,
-    /// The missed duties, up to `MISSED_KEPT`. The counts include all of them.
+    /// The missed duties, up to `MISSED_KEPT` of them. Any further misses are still counted in the other fields.
     pub missed: Vec<Missed>,
     /// The number of missed duties in each slot that has any.
     pub missed_by_slot: BTreeMap<Slot, u64>,

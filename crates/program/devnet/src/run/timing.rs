@@ -8,7 +8,7 @@ use mockchain::BeaconNode;
 
 use super::latency::Latencies;
 
-/// A block needs the slot duration divided by this number to propagate to attesters: one second of a 12-second slot.
+/// A block is assumed to need 1/`SPREADING_PART` of a slot to propagate to attesters: one second of a 12-second slot.
 const SPREADING_PART: i64 = 12;
 /// The maximum number of late blocks listed in the report.
 const LATE_NAMED: usize = 16;
@@ -40,10 +40,12 @@ pub(super) struct Moments {
 }
 
 impl Timing {
-    /// Adds one slot's measurements. `running` lists the nodes that were up.
+    /// Records the block and attestation latencies of one slot, from the timestamps in `moments`. `running` lists the nodes that were up.
     ///
-    /// Attestation latency is measured from when `quorum` of those nodes have the slot's block, or from when attestations are due, if that
-    /// is earlier. A node has the block as soon as any of its beacon nodes can serve it.
+    /// Attestation latency ends when the attestation reaches the chain. It starts at the earlier of these times:
+    ///
+    /// - When `quorum` of the running nodes can get the slot's block from at least one of their beacon nodes.
+    /// - When attestations are due.
     pub(super) fn add(
         &mut self,
         spec: &Spec,
@@ -74,7 +76,8 @@ impl Timing {
         moments.attestations_ns.iter().for_each(|arrived_ns| self.attestations.add_ns(arrived_ns - head_ns));
     }
 
-    /// Returns one message per late block, up to `LATE_NAMED`.
+    /// Returns one message for each block that arrived too late to reach attesters before attestations were due. Returns at most
+    /// `LATE_NAMED` messages.
     pub(super) fn problems(&self) -> impl Iterator<Item = String> {
         let line = |(slot, ms): &(Slot, i64)| {
             format!("slot {slot}: the block was {ms} ms too late to get the slot's attestations")

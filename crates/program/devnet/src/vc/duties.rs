@@ -43,7 +43,8 @@ async fn run_slot(session: Arc<Session>, slot: Slot) {
     }
 }
 
-/// Sends the per-epoch requests. If `begins` is false (not the epoch's first slot), only retries those that have failed so far.
+/// Sends the validator client's once-per-epoch requests, such as for duties, fee recipients and subnet subscriptions. If `begins` is false
+/// (not the epoch's first slot), only retries the duties and aggregator selections that are still missing.
 async fn run_epoch(session: Arc<Session>, epoch: Epoch, begins: bool) {
     report("duties", fetch_duties(&session, epoch, begins).await);
     follow_up(session, epoch, begins).await;
@@ -114,8 +115,8 @@ pub(super) async fn follow_up(session: Arc<Session>, epoch: Epoch, begins: bool)
     join(select(epoch), select(Epoch(epoch.0 + 1))).await;
 }
 
-/// Gets the combined selection proofs from the node, then sends the subnet subscriptions. The node responds once a threshold of clients has
-/// sent its partial proofs.
+/// Gets the combined selection proofs from the node, then sends the subnet subscriptions. The node responds once enough of the cluster's
+/// validator clients have sent partial proofs to reach the signing threshold.
 async fn select(session: &Arc<Session>, epoch: Epoch) {
     report(
         "selections",
@@ -245,7 +246,7 @@ fn indices(session: &Session) -> Vec<ValidatorIndex> {
     session.client.duties().validators().into_keys().collect()
 }
 
-/// Logs a failed request. Nothing more is needed, because the run's report shows any missed duties.
+/// Logs a failed request. No other handling is needed, because any duty missed as a result shows up in the devnet's final report.
 fn report(what: &str, result: Result<(), Failure>) {
     if let Err(why) = result {
         tracing::debug!(topic = "vc", what, %why, "Request failed");

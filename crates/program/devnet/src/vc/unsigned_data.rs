@@ -29,8 +29,8 @@ pub enum Kind {
     PayloadVote,
 }
 
-/// A log of the data that a cluster's validator clients received to sign, by slot. Different roots for one duty indicate a fault in the
-/// cluster, even if the ledger prevents the signature.
+/// A log of the data that a cluster's validator clients received to sign, by slot. If they receive different data for the same duty, the
+/// cluster is faulty, even if slashing protection prevents the signature.
 #[derive(Debug, Default)]
 pub struct UnsignedDataLog {
     roots: Mutex<BTreeMap<(Slot, Kind), BTreeSet<Root>>>,

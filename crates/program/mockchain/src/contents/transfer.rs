@@ -13,7 +13,7 @@ const DYNAMIC_FEE_TYPE: u8 = 2;
 const GAS: u64 = 21_000;
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
-/// A plain transfer without a priority fee.
+/// A plain ETH transfer, with which a mock builder pays the proposer inside its payload. It has no priority fee.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transfer {
     pub(crate) nonce: u64,

@@ -15,8 +15,8 @@ pub struct SlotOutcome {
     pub proposal: Option<Proposed>,
     /// When the first beacon node had built a block, nanoseconds after the slot's start.
     pub built_ns: Option<i64>,
-    /// The number of the mock beacon node that built the block. Several beacon nodes can return the same builder's block, and this is then
-    /// the lowest of their numbers.
+    /// The number of the mock beacon node that produced the block on request. Several can produce the same block if it comes from an
+    /// external builder. This is then the lowest of their numbers.
     pub built_by: Option<u8>,
     /// Counts of the attestations that disagree with the canonical chain, including rejected ones.
     pub wrong_votes: WrongVotes,
@@ -109,17 +109,19 @@ pub struct SyncMemberOutcome {
     pub validator: ValidatorIndex,
     /// The number of sync committee positions that the validator holds.
     pub positions: usize,
-    /// The message, if it arrived.
+    /// The validator's sync committee message for this slot, if it arrived.
     pub signed: Option<SyncSigned>,
     /// How many of this validator's bits are set in the sync aggregate of the next slot's block. A validator can appear in the sync
     /// committee more than once, and has one bit for each appearance.
     pub positions_included: usize,
 }
 
-/// The outcome of a sync committee aggregator's duty.
+/// Whether an expected sync committee contribution arrived.
 ///
-/// In a subcommittee of fewer than 32 validators, every member aggregates, so each has an outcome. A larger subcommittee has one outcome
-/// per received contribution. If none arrived, it has a single outcome without an aggregator, as in [`AggregateOutcome`].
+/// In a subcommittee of fewer than 32 validators, every member aggregates, so each has an outcome.
+///
+/// In a larger one, the mock chain cannot know the aggregators in advance, so each received contribution has an outcome. If none arrived,
+/// there is a single outcome with `aggregator: None`, as in [`AggregateOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionOutcome {
     /// The index (0 to 3) of the sync subcommittee whose messages the contribution aggregates.

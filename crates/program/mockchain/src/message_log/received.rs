@@ -53,7 +53,7 @@ pub struct SyncSigned {
     pub head: Root,
 }
 
-/// A subcommittee's contribution from one aggregator.
+/// The log entry for a sync committee contribution that the mock chain accepted from one aggregator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contributed {
     /// When the contribution arrived, in nanoseconds after the slot's start.
@@ -69,7 +69,7 @@ pub struct Contributed {
 pub struct Registered {
     /// When the registration arrived, in nanoseconds after the epoch's start.
     pub arrived_ns: i64,
-    /// The fee recipient.
+    /// The fee recipient address that the validator asks builders to pay.
     pub fee_recipient: Address,
     /// The requested gas limit.
     pub gas_limit: u64,

@@ -47,8 +47,10 @@ impl AggregatePool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// Returns the attestations of `slots`, latest first, each merged from its committees' aggregates (EIP-7549). For each committee, it
-    /// picks the aggregate with the most attesters for which `wanted` is true.
+    /// Returns the attestations for `slots` to include in a block, latest slot first.
+    ///
+    /// Each one merges one aggregate per committee, all with the same attestation data (EIP-7549). If a committee has several such
+    /// aggregates, the one with the most attesters that pass the `wanted` filter is used.
     pub(crate) fn joined(
         &self,
         slots: Range<Slot>,

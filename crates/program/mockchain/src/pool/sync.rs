@@ -25,7 +25,7 @@ pub(crate) struct Part {
 }
 
 impl SyncPool {
-    /// Adds a valid message.
+    /// Adds `validator`'s sync committee message for the head block `root` in `slot`. The caller must already have validated it.
     pub(crate) fn add_message(
         &mut self,
         slot: Slot,

@@ -25,7 +25,8 @@ pub(crate) struct Place {
 }
 
 impl Committees {
-    /// Assigns shuffled validators to the slots from `first_slot` on.
+    /// Splits `order`, the shuffled validators, into committees for `slots` slots starting at `first_slot`. `registry` is the total number
+    /// of validators, including inactive ones.
     pub(super) fn new(
         preset: Preset,
         first_slot: u64,

@@ -24,12 +24,12 @@ pub(super) fn read_list<T: Container + DeserializeOwned>(
     items.into_iter().map(T::from_ssz).collect::<Result<_, _>>().map_err(invalid)
 }
 
-/// Decodes containers whose layout depends on the preset.
+/// The JSON and SSZ decoders for a list item in a request body, such as a signed aggregate, whose layout depends on the preset.
 #[derive(Clone, Copy)]
 pub(super) struct Reader<T> {
     pub(super) from_json: fn(Preset, &[u8]) -> Result<T, DecodeError>,
     pub(super) from_ssz: fn(Preset, &[u8]) -> Result<T, DecodeError>,
-    /// The size of an item in SSZ, if all items have the same size.
+    /// Returns the SSZ size of one `T` in bytes for a preset, or `None` if the size is variable.
     pub(super) size: fn(Preset) -> Option<usize>,
 }
 

@@ -44,7 +44,7 @@ pub(super) async fn deposit_contract(State(chain): Api) -> Response {
 /// Returns the spec constants that the mock beacon node serves.
 ///
 /// These are normally the preset's values, even where the mock chain deviates from them, because validator clients reject any others. Only
-/// the chain of `phalanx rehearsal` reports the values that it really uses.
+/// in the local test cluster of `phalanx rehearsal` does the chain report the values that it really uses.
 fn constants(state: &ChainState) -> BTreeMap<String, String> {
     let (mut constants, scenario) = (state.spec().to_api(), state.scenario());
     if scenario.is_rehearsal {

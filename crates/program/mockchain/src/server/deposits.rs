@@ -47,7 +47,8 @@ pub(super) async fn deposit(State(chain): Api, body: Bytes) -> Result<Response, 
     Ok(data(json!({ "top_ups": top_ups })))
 }
 
-/// Executes a wallet transaction, standing in for the execution layer.
+/// Executes a transaction that a user would send from their wallet: a deposit, a withdrawal request or a consolidation request. Stands in
+/// for the execution layer.
 pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let now_ns = chain.now_ns();
     match read_json::<Transaction>(&body)?.call()? {

@@ -46,7 +46,7 @@ pub(super) async fn sync(
     Ok(json_body(json!({ "execution_optimistic": false, "data": duties })))
 }
 
-/// The duties of the payload committees, since Gloas.
+/// Handles a request for the given validators' payload timeliness committee duties in `epoch`. Rejects an epoch before Gloas.
 pub(super) async fn payload_committee(
     State(chain): Api,
     Path(epoch): Path<Epoch>,

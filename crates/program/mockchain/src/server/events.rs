@@ -82,8 +82,8 @@ fn of_chain(chain: Served, topics: BTreeSet<String>) -> impl Stream<Item = Event
     })
 }
 
-/// Streams the extra events that a faulty beacon node emits in each slot: the block of its own fork, and a phantom head that it cannot
-/// serve.
+/// Streams the extra events that a faulty beacon node emits in each slot. A node on a separate fork announces that fork's new block. A node
+/// with `has_phantom_heads` announces a head block that does not exist.
 fn of_slots(chain: Served) -> impl Stream<Item = Event> + Send {
     let slots = stream::iter(chain.endpoint.slot().0 + 1..).map(Slot);
     let of_slot = move |slot| {
@@ -127,7 +127,7 @@ async fn until_seen(chain: &Served, block: Root) {
     }
 }
 
-/// The event for the beacon node's head.
+/// Builds a `head` event for the block that this beacon node currently sees as its head.
 fn head(chain: &Served) -> Event {
     let state = chain.state();
     state.head_event(state.head_at(&chain.node(), chain.now_ns()))

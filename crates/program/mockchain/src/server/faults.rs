@@ -17,7 +17,8 @@ use super::{Api, Served};
 use crate::constants::BODY_BYTES;
 use crate::fault::{TransientFault, View};
 
-/// Path fragments of the `validator` routes that return data for a validator to sign.
+/// Path fragments of the `validator` routes that return data for a validator to sign. The mock beacon node rejects requests to these routes
+/// while it is syncing or optimistic.
 const SIGNED: [&str; 4] =
     ["attestation_data", "aggregate_attestation", "sync_committee_contribution", "/blocks/"];
 /// Path fragments of the POST routes that only query data. All other POST routes submit something.

@@ -52,7 +52,7 @@ impl Value {
     }
 }
 
-/// The default boost factor of 100 percent, with which the more valuable block wins.
+/// The default `builder_boost_factor` of 100 percent, which compares a builder's bid and the local payload at face value.
 fn default_boost_factor() -> u64 {
     100
 }
@@ -93,7 +93,8 @@ pub(super) struct BlockQueryV4 {
     #[serde(default)]
     graffiti: Graffiti,
     include_payload: bool,
-    /// The builder boost factor. Used only if the request has no body.
+    /// The weight of a builder's bid relative to the local payload, in percent. Used only for a GET request, because a POST request has its
+    /// own factor in the body.
     #[serde(default = "default_boost_factor")]
     builder_boost_factor: u64,
 }

@@ -38,7 +38,8 @@ pub(crate) struct BlockClaims {
     block: Claim,
     /// The proposer's RANDAO reveal, a signature over the epoch.
     randao: Claim,
-    /// The signature of each attestation in the block. `None` if an attestation's bits do not match its committees.
+    /// One entry for each attestation in the block, with what is needed to verify its signature. An entry is `None` if that attestation's
+    /// bits do not match its committees.
     aggregates: Vec<Option<Claim>>,
     /// One entry for each voluntary exit in the block, with what is needed to verify its signature. An entry is `None` if that exit's
     /// validator is unknown.
@@ -96,7 +97,7 @@ impl ChainState {
             && self.tree.block(&signed.block_root()).is_some()
     }
 
-    /// The signatures in the block, with their keys and messages.
+    /// Collects the block's signatures for verification, each as a `Claim` with its public keys and signing root.
     pub(crate) fn block_claims(
         &self,
         signed: &SignedProposal,
@@ -209,7 +210,7 @@ fn block(
     }
 }
 
-/// `process_randao` of the consensus specification.
+/// Returns the new RANDAO mix: `mix` XORed with the SHA-256 hash of `reveal`, as in `process_randao` of the consensus specification.
 fn mix(mix: Hash32, reveal: SignatureBytes) -> Hash32 {
     let mut mixed = mix.0;
     for (byte, revealed) in mixed.iter_mut().zip(Sha256::digest(reveal.0)) {

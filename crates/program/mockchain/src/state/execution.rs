@@ -21,7 +21,8 @@ impl ChainState {
         Some(transfers.filter(|transfer| transfer.to == account).map(Transfer::wei).sum())
     }
 
-    /// Returns the hash of the canonical payload that contains the transfer with this transaction hash.
+    /// Returns the hash of the canonical payload that contains `transaction`, the hash of a builder's payment to a proposer. Other
+    /// transactions are not searched.
     pub(crate) fn payload_with(&self, transaction: Hash32) -> Option<Hash32> {
         let has_it =
             |block: &&Block| transfer_in(block).is_some_and(|transfer| transfer.hash() == transaction);
@@ -29,7 +30,8 @@ impl ChainState {
         Some(block.execution.hash)
     }
 
-    /// Follows the execution chain back from the block hash `payload`, and returns the beacon block of each payload on it, latest first.
+    /// Returns the beacon block of the payload with the execution block hash `payload`, followed by those of the payload's ancestors,
+    /// latest first. Returns `None` if the chain has no payload with that hash.
     fn executed_until(&self, payload: Hash32) -> Option<Vec<&Block>> {
         let tip =
             self.tree.latest_first().find(|block| block.execution.hash == payload && block.has_payload())?;

@@ -58,8 +58,8 @@ impl ChainState {
 
     /// Returns a reorg event if the new head does not descend from `old_head`.
     ///
-    /// If this is the reorg that the test configured in `Scenario::reorg`, and it changes the dependent root, the duties are also
-    /// reshuffled from the next epoch on.
+    /// A test can schedule a reorg in `Scenario::reorg`. If this is that reorg, and it changes the duties' dependent root, the validators
+    /// are also assigned new duties from the next epoch on.
     fn reorganize(&mut self, old_head: &Block) -> Option<Event> {
         let head = self.tree.head();
         let (slot, new_head, new_state) = (head.header.slot, head.root, head.header.state_root);

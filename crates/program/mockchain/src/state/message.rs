@@ -14,10 +14,13 @@ pub(crate) trait ValidatorMessage {
     /// Describes the message for the message log.
     fn name(&self) -> String;
 
-    /// Returns the signatures to verify. Fails if the message is invalid regardless of its signatures.
+    /// Returns the signatures in this message, each as a `Claim` with the public keys and signing root to verify it against. Fails if the
+    /// message is invalid regardless of its signatures.
     fn claims(&self, state: &ChainState, arrived_ns: i64) -> Result<Vec<Claim>, Rejection>;
 
-    /// Adds the message to the state. `signatures` has one entry for each signature that `claims` returned, in the same order. An entry is
+    /// Adds the message to the state, or rejects it. On success, returns whether the message is new, and any event to publish.
+    ///
+    /// `signatures` holds the verification result for each signature that the `claims` method returned, in the same order. An entry is
     /// `None` if that signature is invalid.
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken;
 }

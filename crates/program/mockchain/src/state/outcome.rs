@@ -11,8 +11,8 @@ use super::super::message_log::{
 use super::super::schedule::SyncCommittee;
 use super::ChainState;
 
-/// `TARGET_AGGREGATORS_PER_COMMITTEE`, which has the same value for sync subcommittees. In a committee of less than twice this size, every
-/// member aggregates.
+/// The specification's `TARGET_AGGREGATORS_PER_COMMITTEE`, and also its `TARGET_AGGREGATORS_PER_SYNC_SUBCOMMITTEE`. In a committee of less
+/// than twice this size, every member aggregates.
 const TARGET_AGGREGATORS: usize = 16;
 
 impl ChainState {
@@ -80,7 +80,8 @@ impl ChainState {
         })
     }
 
-    /// Returns an outcome for each payload committee member. Empty if no block arrived in time, because the committee then does not attest.
+    /// Returns, for each member of the slot's payload timeliness committee, whether its payload attestation arrived and was included. Empty
+    /// if no block arrived in time, because the committee then does not attest.
     fn payload_voter_outcomes(&self, slot: Slot) -> Vec<PayloadVoterOutcome> {
         let due_ns = self.spec.payload_attestation_due_ns();
         let proposed = self.messages.proposal(slot).filter(|proposed| proposed.arrived_ns < due_ns);

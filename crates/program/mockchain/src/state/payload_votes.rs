@@ -74,7 +74,7 @@ impl ChainState {
         }))
     }
 
-    /// Whether the block's payload arrived before its deadline.
+    /// Whether the block's payload arrived early enough in the slot for the payload timeliness committee to attest that it is present.
     pub(super) fn was_in_time(&self, block: &Block) -> bool {
         let due_ns = self.spec.slot_start_ns(block.header.slot) + self.spec.payload_due_ns();
         let arrived = block.promised.as_ref().and_then(|promised| promised.arrived_ns);

@@ -29,7 +29,8 @@ pub(crate) struct ReceivedPayload {
 pub(crate) enum BlobSource {
     /// The blobs and their proofs were submitted with the payload.
     Included((CellProofs, Blobs)),
-    /// The payload was submitted without blobs to the beacon node with this number, which must still have them from building the block.
+    /// The payload was submitted without blobs to the beacon node with this number. It is accepted only if that node built the block, and
+    /// so already has the blobs.
     BeaconNode(u8),
 }
 

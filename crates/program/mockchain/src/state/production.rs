@@ -86,8 +86,8 @@ impl ChainState {
         })
     }
 
-    /// Returns the `Filling` that determines the dummy content of a payload from beacon node number `node`. Locally built payloads differ
-    /// between beacon nodes. A builder's payload is the same on all of them.
+    /// Returns the parameters for the dummy transactions and extra data in a payload from beacon node number `node`. Locally built payloads
+    /// differ between beacon nodes. A builder's payload is the same on all of them.
     pub(super) fn filling(&self, node: u8, by_builder: bool) -> Filling {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
@@ -139,7 +139,8 @@ impl ChainState {
         self.payload_pool.aggregates(before, parent.root, &self.schedule.payload_committee(before))
     }
 
-    /// Returns the block to build on in `slot`: the head, or an earlier block if the scenario's reorg is due.
+    /// Returns the block to build on in `slot`: the head, or one of its ancestors if the reorg that the test scheduled in `Scenario::reorg`
+    /// is due.
     fn parent_for(&self, head: &Block, slot: Slot) -> Option<&Block> {
         let due = self.scenario.reorg.filter(|reorg| reorg.at <= slot && head.header.slot < reorg.at);
         let last = match due {

@@ -8,7 +8,8 @@ use super::super::tree::Block;
 use super::ChainState;
 
 impl ChainState {
-    /// Returns when a beacon node sees a block, in nanoseconds since genesis. `None` if the node sees that block without delay.
+    /// Returns when a beacon node sees a block after its simulated delay, in nanoseconds since genesis. `None` means that there is nothing
+    /// to wait for: the node has no delay, or the chain has no record of the block's arrival.
     pub(crate) fn seen_ns(&self, node: &BeaconNode, block: &Root) -> Option<i64> {
         let block = self.tree.any_block(block).filter(|_| !node.sees_at_once())?;
         let slot = block.header.slot;
@@ -19,8 +20,8 @@ impl ChainState {
         Some(self.spec.slot_start_ns(slot) + node.seen_ns(slot, imported_ns))
     }
 
-    /// Whether this block is part of the beacon node's simulated view of the chain, which may be frozen or on a different fork. Returns
-    /// true if the mock chain does not know the block.
+    /// Whether this block is part of the beacon node's simulated view of the chain, which may be frozen or on a different fork. Only a
+    /// known block can be ruled out, so this returns true if the mock chain does not know the block.
     pub(crate) fn follows(&self, node: &BeaconNode, block: &Root) -> bool {
         let Some(block) = self.tree.any_block(block) else { return true };
         match (node.behaviour.view, block.other_fork) {
@@ -30,7 +31,8 @@ impl ChainState {
         }
     }
 
-    /// Returns the head as this beacon node sees it at `now_ns`. The node has seen no block from a later slot.
+    /// Returns the head as this beacon node sees it at `now_ns`. It may differ from the chain's head if the node sees blocks late, is
+    /// frozen or is on a different fork.
     pub(crate) fn head_at(&self, node: &BeaconNode, now_ns: i64) -> &Block {
         let is_seen = |block: &&Block| {
             self.follows(node, &block.root)

@@ -19,7 +19,8 @@ pub(super) const COMPOUNDING: u8 = 0x02;
 /// `MAX_EFFECTIVE_BALANCE_ELECTRA`, for validators that compound.
 const COMPOUNDING_MAXIMUM: u64 = 2048 * GWEI_PER_ETH;
 
-/// A validator's registry entry, except for its key and its activation and exit epochs. Amounts are in Gwei.
+/// A validator's balances, withdrawal credentials, activation eligibility and slashing status. Its key and its activation and exit epochs
+/// are stored elsewhere. Amounts are in Gwei.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stake {
     pub(crate) credentials: Hash32,
@@ -111,7 +112,8 @@ impl ChainState {
         })
     }
 
-    /// Returns a deposit's signature with its key and message. `None` if the public key is invalid.
+    /// Returns what is needed to verify a deposit's signature: the signature, the validator's public key and the signing root. `None` if
+    /// the public key is invalid.
     pub(crate) fn deposit_claim(&self, deposit: &DepositData) -> Option<Claim> {
         let key = PublicKey::from_bytes(deposit.pubkey.as_bytes()).ok()?;
         let root = signing_root(deposit.message().root(), self.spec.domain(DomainType::Deposit, Epoch(0)));

@@ -11,7 +11,8 @@ use super::super::verdict::{Departure, Duty, Miss, Verdict};
 use super::ChainState;
 
 impl ChainState {
-    /// Tallies the duties of all slots before `end` that have not been counted yet.
+    /// Adds the performed and missed duties of the slots before `end` to `verdict`, the report on the user's validators. Skips slots that
+    /// were already counted.
     pub(crate) fn count_duties_until(&mut self, end: Slot) {
         for slot in (self.verdict.counted_until_slot..end.0).map(Slot) {
             let (proposer, block) =
@@ -90,7 +91,8 @@ impl ChainState {
     }
 }
 
-/// Returns a validator's stage as `phalanx validators` names it, given its status, its balance, and the amounts of its queued deposits.
+/// Returns the lifecycle stage that `phalanx validators` shows for a validator, such as `queued` or `active`, given its Beacon API status,
+/// its balance, and the amounts of its queued deposits.
 fn stage(status: &str, balance: Balance, queued: &[u64]) -> &'static str {
     match status {
         "pending_initialized" if balance.activates_with(&[]) => "activating",

@@ -19,7 +19,7 @@ struct Block {
 
 #[derive(Deserialize)]
 struct Reorganisation {
-    /// How many blocks of the old chain the reorg dropped.
+    /// The depth of the reorg in slots, as the beacon node reports it.
     depth: Slot,
 }
 

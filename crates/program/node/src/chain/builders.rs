@@ -1,5 +1,5 @@
-//! The builders from which the cluster's proposers request payloads (Gloas). Each builder needs its own authorization, which the operators
-//! sign a few slots ahead. A builder whose authorization has too few signatures is skipped.
+//! The builders from which the cluster's proposers request payloads (Gloas). A bid request must carry an authorisation for that builder,
+//! signed with the proposer's key. The operators sign these a few slots ahead, and a builder is skipped if too few have signed.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,8 +17,8 @@ use super::ChainClient;
 /// The builder settings: the local operator's own, and the list that the cluster has agreed on.
 #[derive(Default)]
 pub(crate) struct Builders {
-    /// Whether builder blocks are enabled. If the operator has not set `builder-api`, `follows_peers` is true and this value follows the
-    /// majority of the operators.
+    /// Whether builder blocks are enabled. This is the operator's `builder-api` setting. If that is unset, they are enabled if the majority
+    /// of the cluster's operators enable them.
     pub(crate) are_wanted: AtomicBool,
     /// True if the operator has not set `builder-api`. This node then enables builder blocks if the majority of the operators do.
     pub(crate) follows_peers: bool,
@@ -37,7 +37,7 @@ impl Builders {
         self.are_wanted.load(Ordering::Relaxed)
     }
 
-    /// Returns the cluster's current builder list.
+    /// Returns the current list of block builders that the cluster's operators have agreed on.
     pub(crate) fn list(&self) -> BuilderList {
         self.list.borrow().clone()
     }
@@ -52,10 +52,10 @@ impl Builders {
     ///
     /// Unless the operator has chosen a factor, these defaults apply:
     ///
-    /// - Before Gloas, any bid wins, because bids come from relays that the operator chose.
-    /// - From Gloas on, a bid must pay more than the local payload, because anyone may bid.
-    /// - Before Gloas, that stricter rule also applies if builders are enabled only by the peers' majority. This operator never agreed to
-    ///   accept lower bids.
+    /// - `u64::MAX` before Gloas: any bid wins, because bids come from relays that the operator chose.
+    /// - 100 from Gloas on: a bid must pay more than the local payload, because anyone may bid.
+    /// - 100 before Gloas too, if `builder-api` is unset and the node uses builders only because most operators do. This operator never
+    ///   agreed to accept lower bids.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
@@ -95,8 +95,8 @@ impl ChainClient {
     /// Stores `requests` for use in their proposal slots. Each is a proposer's signed authorisation to request a bid from one builder
     /// (Gloas).
     ///
-    /// Also submits each authorisation to the beacon nodes as a builder preference, together with the builder's URL and the highest
-    /// promised payment that the cluster trusts it for.
+    /// Also submits each one to the beacon nodes' builder preferences API, with the builder's URL and its `trusted_gwei` setting. That
+    /// setting caps how much a payment that the builder merely promises can add to its bid's value.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,

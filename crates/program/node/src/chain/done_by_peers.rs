@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 
 use super::ChainClient;
 
-/// How long to warn the operator after one of the cluster's validators has proposed a block that the cluster did not agree on. The warning
-/// lasts a day, so that the operator does not miss it.
+/// How long to warn the operator after one of the cluster's validators has proposed a block that the cluster did not agree on, which
+/// suggests that something else is signing with its key. The warning lasts a day, so that the operator does not miss it.
 const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
@@ -40,8 +40,9 @@ impl ChainClient {
         Some(self.published_by_peer(proposal, head.root))
     }
 
-    /// Returns the `Input::Published` that tells the duty engine that the cluster's block has reached a beacon node, because a peer
-    /// published it. Also schedules checks that the block stays on chain, because it may still be orphaned.
+    /// Handles the cluster's block being found on a beacon node while this node's proposal duty is still pending, which means that a peer
+    /// published it. Returns the input that reports the duty as published to the duty engine. Also schedules checks that the block stays on
+    /// chain, because it may still be orphaned.
     fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
         self.await_block(duty, block);
         Input::Published {
@@ -51,8 +52,8 @@ impl ChainClient {
         }
     }
 
-    /// Checks which of the pending duties in `open` were completed on chain by the block in `slot`. Sends the engine a `Published` input
-    /// for each of those duties.
+    /// Checks which of the pending duties in `open` were completed on chain by the block in `slot`. Reports each of those to the duty
+    /// engine as published, through `inputs`.
     pub(crate) async fn search_block(self, slot: Slot, mut open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
         // By its root a block is found even if it came too late to become the head, and at any of the beacon nodes.
         if let Some(position) = open.iter().position(|open| open.duty == Duty::new(slot, DutyKind::Proposer))
@@ -74,7 +75,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the pending duties that this slot's block shows to be complete. The block is fetched only if it could contain one of them.
+    /// Returns the pending duties that this slot's block shows to be complete: its own proposal, and the attestations and sync committee
+    /// messages that it includes. The block is fetched only if it could complete one of the duties.
     pub(super) async fn find_done_duties(
         &self,
         slot: Slot,

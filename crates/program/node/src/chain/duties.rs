@@ -17,14 +17,15 @@ use super::open_epochs::{DutiesResponse, DutyRequests, KnownDuties};
 /// A failure to fetch an epoch's duties is logged as a warning once the epoch is at most this many slots away.
 const SOON_SLOTS: u64 = 2;
 
-/// How long one duties response waits for the responses for the other kinds of duty, so that the engine usually gets them all at once.
+/// An epoch's duties are fetched with one request per kind of duty. After a response arrives, the node waits this long for the others, so
+/// that the duty engine usually gets all kinds at once.
 const GRACE: Duration = Duration::from_millis(250);
 
 type Indices = BTreeMap<ValidatorIndex, GroupKey>;
 
 impl ChainClient {
-    /// Fetches an epoch's duties, and sends the engine everything known so far whenever requests complete. The engine requests any missing
-    /// duties again.
+    /// Fetches an epoch's duties, with one request per kind of duty. Whenever requests complete, sends the duty engine all of the epoch's
+    /// duties that have arrived so far. If some are missing, the engine triggers another fetch.
     pub(crate) async fn resolve(self, epoch: Epoch, inputs: mpsc::Sender<Input>) {
         let requests = self.begin_requests(epoch);
         if requests.kinds.is_empty() {
@@ -89,8 +90,8 @@ impl ChainClient {
 
     /// Returns the cluster's validators by validator index, or `None` if no beacon node has provided the indices yet.
     ///
-    /// If `requests` retries a duty fetch from the same slot, the cached indices are reused, because looking them up is the node's most
-    /// expensive beacon node query.
+    /// If the epoch's duties were already requested in the current slot, the cached indices are reused, because looking them up is the
+    /// node's most expensive beacon node query.
     async fn indices_for(&self, requests: &DutyRequests) -> Option<Indices> {
         let known = self.known_indices();
         if requests.is_repeated && !known.is_empty() {
@@ -113,8 +114,8 @@ impl ChainClient {
         indices
     }
 
-    /// Updates the flag that tells `phalanx status` that some of the current epoch's duties could not be fetched. The flag is set only if
-    /// they are still missing in a later slot, because a retry may succeed.
+    /// Updates the flag that tells `phalanx status` that some of the current epoch's duties could not be fetched. A retry may succeed, so
+    /// the flag is not set until both the slot of the first request and the epoch's first slot are over.
     fn show_lacking_duties(&self) {
         let spec = &self.config.spec;
         let slot = self.current_slot();
@@ -189,8 +190,8 @@ impl ChainClient {
         false
     }
 
-    /// Subscribes the beacon nodes to the subnets for newly fetched duties. `ended` lists the kinds of duty whose requests have just
-    /// finished. Other kinds, and those whose request failed, are skipped.
+    /// Updates the beacon nodes' subscriptions for newly fetched proposer and attester duties. `ended` lists the kinds of duty whose
+    /// requests have just finished. A kind is handled only if it is in that list and its request succeeded.
     fn subscribe_duties(&self, duties: &EpochDuties, ended: &[DutyKind]) {
         let is_new = |kind| ended.contains(&kind) && !duties.unknown.contains(&kind);
         if is_new(DutyKind::Proposer) {

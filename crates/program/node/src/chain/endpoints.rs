@@ -89,8 +89,8 @@ impl Findings {
         !(status.is_syncing || stays_optimistic || status.el_offline || has_stalled)
     }
 
-    /// Returns how many slots the beacon node at index `position` is behind the best known head. `None` unless it is classed as behind and
-    /// some operator's node has reported a later head.
+    /// Returns how many slots the beacon node at index `position` lags behind the best head among this node's and its peers' beacon nodes.
+    /// `None` unless the lag is enough for `Condition::Behind` (two slots) and some operator's node has reported a later head.
     fn slots_behind_peers(&self, position: usize) -> Option<u64> {
         let own = self.overview.local.get(position)?;
         let mut heads = self.overview.reports.iter().flatten().map(|report| report.head_slot);
@@ -284,7 +284,7 @@ impl ChainClient {
         self.update_findings(|_| {});
     }
 
-    /// Stores the engine's latest assessment of the beacon nodes.
+    /// Stores the duty engine's latest overview of the cluster's beacon nodes, such as their heads and whether they are syncing or behind.
     pub(crate) fn note_overview(&self, overview: &Arc<Overview>) {
         self.update_findings(|findings| findings.overview = Arc::clone(overview));
     }
@@ -333,10 +333,11 @@ impl ChainClient {
     }
 }
 
-/// Returns the polling intervals `(peer count, client name)` for a beacon node. The second applies only while the name is unknown.
+/// Returns two intervals: how often to poll a beacon node for its peer count, and how often for its client name. The name is polled only
+/// while it is unknown.
 ///
-/// Both are normally one epoch. With slots shorter than 12 seconds, the peer count is polled every two epochs and the name every four. This
-/// limits the load on the beacon node, since other requests are already more frequent on such a chain.
+/// Both are normally one epoch. With slots shorter than 12 seconds, they are two and four epochs. This limits the load on the beacon node,
+/// which already gets per-slot requests more often on such a chain.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }

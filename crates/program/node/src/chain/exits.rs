@@ -1,8 +1,8 @@
 //! Stores fully signed exits on disk, and resubmits them to the beacon nodes until they are on chain. The chain may reject an exit for
 //! weeks, and a beacon node that accepted one may lose it.
 //!
-//! Every exit goes through this module, whether it was suggested or signed manually. [`ChainClient::is_wanted`] is checked before an exit
-//! is stored or submitted.
+//! Every exit goes through this module, whether the operators approved it as a cluster change or signed it manually. Before an exit is
+//! stored or submitted, [`ChainClient::is_wanted`] checks that the operator has not cancelled it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -103,8 +103,8 @@ impl ChainClient {
         }
     }
 
-    /// Submits the stored exits, and deletes those whose validators have exited. The files are reread each time, because the operator may
-    /// drop an exit.
+    /// Submits the signed voluntary exits that are stored on disk, and deletes those whose validators have exited. The files are reread
+    /// each time, because the operator may cancel an exit with `phalanx exit drop`.
     pub(super) async fn offer_stored_exits(&self) {
         let store = self.config.complete_exits.clone();
         let Ok((exits, store)) = spawn_blocking(move || (store.by_validator(), store)).await else { return };
@@ -120,7 +120,8 @@ impl ChainClient {
         .await;
     }
 
-    /// Submits the exits that the chain can accept and has not included yet. Returns those whose validators have exited.
+    /// Submits each exit, unless its validator is known to be not yet active, or already exiting or exited. Returns the exits whose
+    /// validators have already exited, so that the caller can delete them.
     async fn offer_exits(&self, exits: Exits) -> Exits {
         use ValidatorStatus::{
             ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,

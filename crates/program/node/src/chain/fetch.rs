@@ -139,8 +139,8 @@ impl ChainClient {
         }
     }
 
-    /// Fetches the slot's attestation data. A request aimed at one of several beacon nodes gets a longer timeout, so that a slow node still
-    /// counts when their checkpoints are compared.
+    /// Fetches the slot's attestation data. If `source` selects one of several beacon nodes, the request gets a longer timeout. The beacon
+    /// nodes' source and target checkpoints are put to a vote, and a slow node must still count in it.
     async fn fetch_attestation_data(
         &self,
         client: &Client,

@@ -1,5 +1,5 @@
-//! Combines the results of all requests for one duty's value, so that each duty appears once in the log and the metrics, however many
-//! beacon nodes are queried.
+//! Combines the results of all requests for the data that one duty signs, such as a block or attestation data. Each duty then appears once
+//! in the log and the metrics, however many beacon nodes are queried.
 
 use std::collections::BTreeMap;
 

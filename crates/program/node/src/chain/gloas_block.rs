@@ -1,5 +1,5 @@
-//! Requests Gloas blocks with a fallback, so that a faulty builder cannot cause a missed proposal. Also looks up the parent block's
-//! payload.
+//! Requests Gloas blocks, and falls back to a request without builders so that a faulty builder cannot cause a missed proposal. Also looks
+//! up the parent block's payload.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -14,34 +14,38 @@ use futures::future::maybe_done;
 
 use super::ChainClient;
 
-/// How long a beacon node may wait for the builders that it queries directly.
+/// How long a beacon node is given to collect bids from the builders listed in a block request. After that, a fallback request without
+/// builders is sent.
 const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently.
+/// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently, and
+/// after this timeout the block is returned without the hash. The hash shows whether the new block builds on its parent's payload.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to keep waiting for a slow block request that includes builder bids, after the fallback request without builders has returned a
-/// block.
+/// How long to keep waiting for a slow block request with builders, after the fallback request without builders has returned a block.
 ///
-/// The late block is never proposed. It only shows whether the fallback made a difference: if both blocks are identical, no bids were lost.
-/// An identical block would arrive almost at once, so after this timeout the bids are reported as lost.
+/// The late block is never proposed. It is only compared with the fallback's block: if they are identical, falling back made no difference.
+/// A beacon node would return an identical block almost at once, having built it already. So a timeout counts as a loss of the builders'
+/// bids.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether the beacon node has considered the builders' bids for a block.
+/// Whether builders' bids had a chance to be chosen for a block.
+///
+/// The node first asks the beacon node for a block, listing the builders to get bids from. If that request returns a usable block, the bids
+/// were `Considered`. If it fails or returns a worthless bid, the node falls back to a request without builders, and they are `Lost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// It is not known yet whether the bids were considered.
-    ///
-    /// A block is first requested with a list of builders to ask for bids. In case a builder is faulty, a fallback request may follow
-    /// without that list. Here the fallback has returned a block, while the first request is still pending.
+    /// The node has used the block from its fallback request, which lists no builders, while the original request with builders is still
+    /// pending. Only the response to the original request will show whether any bids were lost.
     Unknown,
 }
 
 impl ChainClient {
-    /// Waits for `production` to return a block. Also returns the payload hash that the block's parent committed to, so that the engine can
-    /// tell whether the new block builds on its parent's payload or on an older one.
+    /// Waits for `production` to return a block. Also returns the payload hash that the block's parent committed to, so that the duty
+    /// engine can tell whether the new block builds on that payload. From Gloas on, a block may skip its parent's payload and build on an
+    /// older one.
     ///
     /// The parent is nearly always `head`, so its hash is looked up while the block is being built. The hash is `None` if the parent is
     /// another block or predates Gloas, or if the lookup fails or is too slow.
@@ -138,11 +142,11 @@ impl ChainClient {
         Ok(block)
     }
 
-    /// Records whether the cluster lost builders' bids by using `taken`, the block from the fallback request without builders.
+    /// Records whether builders' bids were lost because the block request `with_builders` was slow. `taken` is the root of the block that
+    /// was used instead, from a second request without builders.
     ///
-    /// Waits for the pending `with_builders` request. If it returns the same block, using the fallback made no difference. This happens
-    /// with Teku, which builds one block per slot and returns it for every request. A different block, an error or a timeout counts as lost
-    /// bids.
+    /// Waits for `with_builders` to finish. If it returns the same block, no bids were lost. This happens with Teku, which builds one block
+    /// per slot and returns it for every request. A different block, an error or a timeout counts as lost bids.
     pub(super) async fn compare_late_block(
         self,
         slot: Slot,
@@ -162,12 +166,15 @@ impl ChainClient {
         self.config.status.update(|state| state.note_bids(slot, lost));
     }
 
-    /// Returns the block from the `with_builders` request. If that request fails or takes too long, uses the fallback request
-    /// `without_builders`, which is sent only when needed.
+    /// Returns the block from the `with_builders` request, or else from the fallback request `without_builders`. The fallback covers beacon
+    /// nodes that fail to skip a builder that hangs, sends garbage or signs with the wrong key.
     ///
-    /// A beacon node should skip a builder that hangs, sends garbage or signs with the wrong key. The fallback covers beacon nodes that do
-    /// not. A beacon node may wait up to `BUILDERS_TIMEOUT` for the builders, so the fallback's block is used only after a further grace
-    /// period.
+    /// The fallback is sent if `with_builders` fails or returns a worthless bid. If `with_builders` is just slow, two timeouts apply, both
+    /// counted from its start:
+    ///
+    /// 1. After `BUILDERS_TIMEOUT`, the fallback is sent.
+    /// 2. After `BIDS_TIMEOUT_MS`, the fallback's block may be used. This is later, because a beacon node may spend all of
+    ///    `BUILDERS_TIMEOUT` waiting for builders.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,
@@ -214,8 +221,9 @@ impl ChainClient {
         Ok((block, Bids::Lost))
     }
 
-    /// Whether the block's builder bid is worth nothing to the cluster. That is so if the bid only promises a payment that the protocol
-    /// does not enforce, and the cluster's builder list does not trust that builder to pay.
+    /// Whether the block's builder bid is worth nothing to the cluster. That is so if the bid pays nothing from the builder's stake and
+    /// only promises a payment inside the payload, which the protocol does not enforce, and the operators have not agreed to trust that
+    /// builder to pay.
     fn has_worthless_bid(&self, slot: Slot, block: &ProducedBlock) -> bool {
         let Some(bid) = block.proposal.builder_bid() else { return false };
         bid.promised_gwei > 0 && self.config.builders.list().worth_gwei(bid, &self.config.spec, slot) == 0

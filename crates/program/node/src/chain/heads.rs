@@ -1,5 +1,5 @@
-//! Listens to one beacon node's events, forwards its heads to the engine, and applies the head that the engine chooses to follow. While the
-//! beacon node sends no head events, its head is polled instead.
+//! Listens to one beacon node's events and forwards its heads to the duty engine. Also records which of the beacon nodes' heads the engine
+//! has chosen to follow. While the beacon node sends no head events, its head is polled instead.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -30,7 +30,8 @@ const BETWEEN_WARNINGS: Duration = Duration::from_secs(600);
 /// How many times per slot to poll the head of a beacon node that sends no events, until it has the slot's block.
 const POLLS_A_SLOT: u32 = 12;
 
-/// The internal event topic for a head that was polled rather than announced. No validator client subscribes to it.
+/// The placeholder event topic for a head that was found by polling instead of arriving on the event stream. It is not a Beacon API topic,
+/// so no validator client subscribes to it.
 const POLLED: &str = "polled";
 
 /// A head event: its topic, its raw data, and the parsed event.
@@ -40,7 +41,8 @@ type Announcement = (String, String, HeadEvent);
 struct Pacer {
     /// The data of the latest event for each topic, used to drop duplicates.
     latest: BTreeMap<String, String>,
-    /// The events waiting to be forwarded: at most one per topic, in order of arrival.
+    /// The head events that the rate limit is holding back from the duty engine and validator clients: at most one per topic, in order of
+    /// arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
     /// The earliest time at which the rate limit allows the waiting head events to be forwarded. Each forwarding moves it later by the rate
@@ -56,8 +58,8 @@ impl Pacer {
         pacer
     }
 
-    /// Returns how far in the past `free_at` may lie at `now`. This caps the rate limit's credit after an idle period, so that head events
-    /// are forwarded at most `BURST` times in quick succession.
+    /// Returns the lower limit for `free_at`, the time at which the next head event may be forwarded. The further that time lies before
+    /// `now`, the more events can pass without delay. This limit allows at most `BURST` of them after an idle period.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }
@@ -70,8 +72,8 @@ impl Pacer {
         }
     }
 
-    /// Removes and returns the beacon node events that are queued for forwarding. Returns nothing if it is too soon after the previous
-    /// batches, that is, before `free_at`.
+    /// Removes and returns the queued head events, for forwarding to the duty engine and validator clients. Returns nothing if the rate
+    /// limit does not allow that yet, that is, before `free_at`.
     fn take(&mut self, now: Instant) -> Vec<Announcement> {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
@@ -223,7 +225,7 @@ impl ChainClient {
     }
 }
 
-/// Parses a head event. Its raw data is kept for validator clients, so an oversized event is rejected.
+/// Parses a head event. Rejects an oversized event, because the raw data stays in memory to be passed on to validator clients.
 fn parse_announcement(topic: String, data: String) -> Result<Announcement, String> {
     if !HeadEvent::TOPICS.contains(&topic.as_str()) {
         return Err(format!("the topic {topic:.64} was not requested"));

@@ -69,7 +69,8 @@ impl ChainClient {
         }
     }
 
-    /// Searches new blocks for the awaited attestations and sync committee messages, once a slot.
+    /// Once a slot, searches new blocks for the cluster's published attestations and sync committee messages that have not been seen on
+    /// chain yet.
     pub(crate) async fn watch_inclusion(self) {
         let spec = &self.config.spec;
         let mut pace = Pace::new(self.clone());
@@ -86,8 +87,8 @@ impl ChainClient {
         }
     }
 
-    /// Advances the inclusion check by a few blocks, looking for published messages that have not been seen on chain yet. Stops before
-    /// `head`, because that block is the most likely to be reorged out.
+    /// Searches the next few unchecked blocks, oldest first, for the cluster's attestations and sync committee messages that have not been
+    /// seen on chain yet. Stops before `head`, because that block is the most likely to be reorged out.
     async fn search_before(&self, head: Slot, pace: &mut Pace) -> Result<(), Withheld> {
         for _ in 0..BLOCKS_A_SLOT {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
@@ -233,7 +234,7 @@ impl ChainClient {
         self.watched_blocks().remove(&block);
     }
 
-    /// Waits until the last sixth of a slot begins, and returns that slot.
+    /// Waits until the last sixth of a slot begins, and returns that slot. The slot's duties are done by then.
     pub(crate) async fn quiet_moment(&self) -> Slot {
         let spec = &self.config.spec;
         let now = self.config.clock.now().0;

@@ -30,7 +30,7 @@ impl DutiesResponse {
 enum Request {
     Running,
     Failed,
-    /// The request succeeded. Holds the slot in which the response arrived, and the response.
+    /// The request for one kind of duty succeeded. Holds the slot in which the response arrived, and the response.
     Responded(Slot, DutiesResponse),
 }
 
@@ -52,7 +52,8 @@ pub(super) struct OpenEpochs {
     attempts: u64,
 }
 
-/// A batch of requests for one epoch's duties, all sent by the same async task.
+/// The requests for one epoch's duties, one per kind of duty, that an async task is to send. The task passes this back with the results, so
+/// that results from an outdated fetch can be ignored.
 pub(super) struct DutyRequests {
     pub(super) epoch: Epoch,
     pub(super) kinds: Vec<DutyKind>,
@@ -68,8 +69,8 @@ pub(super) struct KnownDuties {
 }
 
 impl OpenEpochs {
-    /// Selects the kinds of duty to request now, and marks them as running. Skips those that are in flight or already got a response in
-    /// this slot.
+    /// Returns which of `kinds` to request now for `epoch`, and records their requests as in flight. Skips a kind whose request is already
+    /// in flight or got a response in this slot.
     pub(super) fn begin(
         &mut self,
         epoch: Epoch,
@@ -132,7 +133,7 @@ impl OpenEpochs {
         Some(reported)
     }
 
-    /// Returns the slot since which some of the epoch's duties have been missing.
+    /// Returns the slot in which the epoch's duties were first requested, if some of them have still not been fetched.
     pub(super) fn lacking_since(&self, epoch: Epoch) -> Option<Slot> {
         self.epochs.get(&epoch).map(|open| open.first_requested_in)
     }

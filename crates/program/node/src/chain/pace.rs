@@ -2,11 +2,11 @@
 //! a request, so four rules apply:
 //!
 //! - Each task sends its requests one at a time, in the last sixth of a slot.
-//! - Operators take turns, slot by slot, to send requests that need a beacon state. So the cluster never has more busy beacon nodes than it
-//!   can afford to lose.
+//! - Operators take turns, slot by slot, to send requests that need a beacon state. So enough operators always have a free beacon node for
+//!   the cluster to keep signing.
 //! - If a request lasts into the next slot, optional requests pause for several epochs. The exception is a beacon node that stays
 //!   responsive, which it shows by serving a cheap probe request in the meantime.
-//! - No state is requested that the beacon node would have to replay.
+//! - By default, no state is requested that the beacon node would have to rebuild by replaying blocks.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use qbft::PeerIndex;
 use super::ChainClient;
 use crate::config::OptionalRequests;
 
-/// The budget per slot for beacon node requests that no duty depends on: twelve large requests, or 48 small ones.
+/// The budget per slot, in points, for beacon node requests that no duty depends on. A cheap lookup, such as for a header, costs 1 point.
+/// Any other request costs 4.
 const EFFORT_A_SLOT: u32 = 48;
 
 /// How far into the next slot an optional beacon node request may run, in nanoseconds. An optional request is one that no duty depends on.
@@ -28,8 +29,8 @@ const TOLERATED_NS: i64 = 1_000_000_000;
 /// The initial and the maximum number of epochs for which optional beacon node requests pause after a slow response.
 const BACKOFF_EPOCHS: (u64, u64) = (2, 64);
 
-/// The maximum age, in epochs, of a recent beacon state. Such a state is not finalized yet, so a beacon node can serve it without replaying
-/// blocks.
+/// The maximum age, in epochs, of a beacon state that the node may request with `--optional-requests recent`. Such a state is not finalized
+/// yet, so a beacon node can serve it without replaying blocks.
 const RECENT_EPOCHS: u64 = 2;
 
 /// How much work a request is for a beacon node.
@@ -67,12 +68,12 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether this node may use `slot` for requests that no duty depends on and that make the beacon node load a state. The cluster's
-    /// nodes take turns, so that their beacon nodes are not all busy at once. Always true if an epoch has too few slots for turns, as on a
-    /// local test chain.
+    /// Whether `slot` is this node's turn to send requests that no duty depends on and that make the beacon node load a state, such as for
+    /// rewards. The cluster's nodes take turns, so that their beacon nodes are not all busy at once. Always true if an epoch has too few
+    /// slots for turns, as on a local test chain.
     ///
-    /// No such requests are sent in an epoch's last slot, when beacon nodes prepare the next epoch. The order of turns shifts every epoch,
-    /// so that this slot does not always fall to the same nodes.
+    /// Callers skip an epoch's last slot, when beacon nodes prepare the next epoch. The order of turns shifts every epoch, so that the same
+    /// nodes do not always lose that turn.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -90,8 +91,9 @@ struct BackoffWindow {
 }
 
 impl BackoffWindow {
-    /// Returns the backoff after a late response in epoch `now`. Each backoff is twice as long as the previous one, up to `longest` epochs.
-    /// The length is reset if the previous backoff was followed by an equally long period without late responses.
+    /// Returns the next pause in optional beacon node requests, after one of them got a late response in epoch `now`. Each pause is twice
+    /// as long as the previous one, up to `longest` epochs. The length returns to its minimum if the previous pause ended at least its own
+    /// length ago.
     fn next(self, now: Epoch, longest: u64) -> BackoffWindow {
         let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
         let epochs = (2 * last).max(BACKOFF_EPOCHS.0).min(longest);
@@ -126,15 +128,16 @@ impl Pace {
         }
     }
 
-    /// Caps the backoff at `epochs`. Use this for a task whose data would be misleading if it went unrefreshed for longer.
+    /// Caps at `epochs` the pause in optional requests that follows a slow beacon node response. Use this if the requested data would be
+    /// misleading when it goes unrefreshed for longer.
     pub(crate) fn with_max_backoff(self, epochs: u64) -> Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a scheduler for tests, which may send any number of requests at any time in a slot.
+    /// Creates a `Pace` for tests, which allows any number of optional beacon node requests at any time in a slot.
     ///
-    /// One limit remains: the cluster's nodes take turns, slot by slot, to send requests that need a beacon state. Such a request may
-    /// therefore have to wait, unless the cluster has only one node.
+    /// One limit remains: a request that needs a beacon state still waits for a slot that is this node's turn, unless the cluster has only
+    /// one node. The turns keep the cluster's beacon nodes from all being busy at once.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
@@ -244,10 +247,11 @@ impl Pace {
         }
     }
 
-    /// Pauses the beacon node requests that no duty depends on, if a response that arrived at `now_ns` was too late.
+    /// Pauses optional beacon node requests for some epochs if a response that arrived at `now_ns` was late, because slow requests could
+    /// delay duties.
     ///
-    /// A response may arrive up to `TOLERATED_NS` after the end of the slot in which it was requested, or a third of a slot if that is
-    /// shorter. With `--optional-requests all`, it may arrive up to a whole slot after that end.
+    /// A response is late if it arrives more than one second (`TOLERATED_NS`) after the end of the slot in which it was requested, or a
+    /// third of a slot if that is shorter. With `--optional-requests all`, the tolerance is a whole slot.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();
@@ -273,10 +277,10 @@ impl Pace {
 
 impl ChainClient {
     /// Whether the cluster proposes in the slot after `slot`, but not in `slot` itself. In such a slot, the node sends only the beacon node
-    /// requests that duties need.
+    /// requests that duties need, so that the beacon node is free to prepare the block.
     ///
-    /// Slots with their own proposal are exempt because a cluster on a test network may propose every block, which would leave no slot for
-    /// other requests.
+    /// The result is false if the cluster also proposes in `slot`, because a cluster on a test network may propose every block, which would
+    /// leave no slot for other requests.
     pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
         let proposals = self.state.proposals.lock();
         proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)

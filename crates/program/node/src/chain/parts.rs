@@ -1,4 +1,4 @@
-//! Fetches a duty's value when it needs several requests, such as one aggregate per committee.
+//! Fetches the data to sign for a duty that needs several beacon node requests, such as one aggregate per committee.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +12,8 @@ const SECOND_TRY: Duration = Duration::from_millis(500);
 /// Fetches a duty's data that needs several requests, such as one aggregate per committee. Requests all parts concurrently, and returns
 /// those that succeed.
 ///
-/// A part that fails while others succeed is retried once here, because the engine retries only if the whole fetch fails. Any part missing
-/// from the leader's value means that the duties for that part are missed.
+/// A part that fails while others succeed is retried once here, because the duty engine retries only if the whole fetch fails. The cluster
+/// signs the data that its consensus leader fetched, so it misses the duties for any part that the leader lacks.
 ///
 /// # Errors
 /// All parts failed.

@@ -1,4 +1,5 @@
-//! Publishes complete signatures through the beacon nodes.
+//! Publishes signed messages through the beacon nodes, once the operators' partial signatures have been combined into the validator's
+//! signature.
 
 use std::sync::Arc;
 
@@ -93,8 +94,8 @@ impl ChainClient {
 
     /// Submits the signed messages, retrying until a beacon node accepts or rejects them, or until the deadline `until`.
     ///
-    /// A low-ranked or lagging beacon node might accept them without propagating them. If only such beacon nodes accept, the retries
-    /// continue, and the result is `Ok` once they run out.
+    /// A beacon node that is a last resort or is behind the chain head might accept them without gossiping them. Its acceptance does not
+    /// stop the retries, but makes the result `Ok` if they run out.
     async fn submit_with_retries(
         &self,
         duty: Duty,
@@ -233,8 +234,8 @@ impl ChainClient {
     }
 }
 
-/// Returns the publication's items at `indices`, so that only those are retried. Returns `None` if the publication is a single item, or is
-/// of a kind that is retried elsewhere.
+/// Returns the signed messages at `indices` in the batch `what`, so that only those are resubmitted. Returns `None` for a block, payload or
+/// exit, which is a single message, and for proposer preferences and builder authorisations, which are retried separately.
 fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     match what {
         Publication::Attestations(items) => Some(Publication::Attestations(at_indices(items, indices))),

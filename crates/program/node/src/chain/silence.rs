@@ -28,7 +28,7 @@ impl Silence {
     /// Records the head from a sync status poll. Returns true if this changes `is_silent`, that is, whether the event stream is considered
     /// to have stopped delivering head events.
     ///
-    /// The event for `head` may still be on its way. So this checks whether the stream announced the previously polled head instead.
+    /// The event for `head` may still be on its way. So the stream is judged by whether it has announced the head from the previous poll.
     pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
         let Some(previous) = self.polled.replace(head) else { return false };
         if head <= previous {

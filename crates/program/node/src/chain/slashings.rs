@@ -80,8 +80,8 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Polls the validators that appeared in slashing events, and reports the slashed ones to the engine. Returns when the engine has
-    /// stopped.
+    /// Polls the validators that appeared in slashing events, and reports the slashed ones to the duty engine through `inputs`. Returns
+    /// when the engine has stopped.
     pub(super) async fn watch_slashings(&self, inputs: &mpsc::Sender<Input>) {
         let report_slashed = async {
             let mut recent = self.state.slashings.recent.subscribe();

@@ -21,13 +21,14 @@ const SYNC_EPOCHS_AHEAD: u64 = 4;
 /// validators that it knows from a subscription.
 const PROPOSAL_SLOTS_AHEAD: u64 = 2;
 
-/// What the beacon nodes should be subscribed to.
+/// The attestation and sync committee subnet subscriptions that the beacon nodes should have, and the upcoming proposers that they should
+/// prepare for.
 #[derive(Default)]
 pub(super) struct Wanted {
     subscriptions: BTreeSet<Subscription>,
     proposers: BTreeMap<Slot, ValidatorIndex>,
     /// Validators that have exited or are slashed. They keep their sync committee positions, but Prysm rejects any subscription list that
-    /// contains one.
+    /// contains one. So their subscriptions are sent in a separate batch.
     exited: BTreeSet<ValidatorIndex>,
     /// How many times each endpoint's event stream has been opened, by position. Each reconnect may mean that the beacon node restarted.
     connections: BTreeMap<usize, u64>,
@@ -74,8 +75,10 @@ impl Wanted {
         }));
     }
 
-    /// Updates the set of exited validators from their statuses. Statuses arrive once per epoch, so a validator that exits in the next
-    /// epoch already counts as exited.
+    /// Records which of `validators` have exited or are slashed. Their sync committee subscriptions are sent in a separate batch, because
+    /// Prysm rejects any batch that contains one.
+    ///
+    /// Statuses arrive once per epoch, so a validator that exits in the next epoch already counts as exited.
     pub(super) fn set_statuses(&mut self, validators: &[Validator], now: Epoch) {
         let has_exited = |validator: &&Validator| {
             let leaves_now =
@@ -216,7 +219,7 @@ impl ChainClient {
 
     /// Subscribes the cluster's members of an epoch's sync committee to their subnets, and returns those members.
     ///
-    /// `response` may omit some committee positions, so it is merged with earlier responses.
+    /// A beacon node's `response` may be incomplete, so committee positions known from earlier responses are added to it.
     pub(super) fn subscribe_sync_members(&self, epoch: Epoch, response: Vec<SyncDuty>) -> Vec<SyncDuty> {
         let spec = &self.config.spec;
         let indices = self.known_indices();

@@ -10,7 +10,7 @@ use eth::{Epoch, Spec, SyncDuty, ValidatorIndex};
 use super::subscriptions::next_period;
 
 /// The sync committee duties of the cluster's validators, keyed by the epoch for which they were requested. Each duty combines the
-/// committee positions from all beacon node responses for that epoch.
+/// committee positions from all beacon node responses for that epoch, because a single response may be incomplete.
 #[derive(Default)]
 pub(super) struct SyncPositions(BTreeMap<Epoch, Members>);
 

@@ -17,8 +17,8 @@ use super::ChainClient;
 use super::pace::{Effort, Pace};
 use super::subscriptions::next_period;
 
-/// The number of queued deposits that adds one epoch to the interval between reads of the deposit queue. A short queue is read once per
-/// epoch.
+/// The chain's deposit queue is read less often the longer it is. The interval between reads is one epoch, plus one more for each multiple
+/// of this many queued deposits, up to `MAX_READ_INTERVAL`.
 const DEPOSITS_PER_EXTRA_EPOCH: usize = 4_000;
 
 /// The maximum interval between reads of one of the chain's queues, such as the pending deposits. In epochs, and about an hour.
@@ -27,7 +27,7 @@ const MAX_READ_INTERVAL: u64 = 10;
 /// The maximum number of validators listed in one log line.
 const NAMED: usize = 3;
 
-/// The epochs in which the chain's deposit and consolidation queues are next read.
+/// When to next fetch the chain's deposit queue (`deposits`) and its consolidation queue (`departures`) from the beacon node.
 #[derive(Default)]
 struct Due {
     deposits: Epoch,
@@ -76,10 +76,11 @@ impl ChainClient {
         }
     }
 
-    /// If all of the cluster's validators are exiting or have exited, notes in the status whether one of them is in the next sync
-    /// committee.
+    /// If all of the cluster's validators are exiting or have exited, notes in the node's status whether one of them is in the next
+    /// period's sync committee.
     ///
-    /// A committee is chosen a day before it serves. Without this warning, the operators would shut down their nodes in the meantime.
+    /// A committee is chosen a day before it serves, and its members have duties even after they exit. Without this warning, the operators
+    /// would shut down their nodes too early.
     pub(super) async fn show_sync_membership_after_exits(self) {
         if !self.state.validator_query.are_all_leaving() {
             return;

@@ -26,7 +26,8 @@ pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
     /// Whether the last completed query succeeded.
     has_response: watch::Sender<bool>,
-    /// The latest entry for each validator that any response has listed, sorted by index. The metrics and the dashboard share this list.
+    /// The latest Beacon API record of each of the cluster's validators that a beacon node has returned so far, sorted by index. The
+    /// metrics and the dashboard share this list.
     listed: Mutex<Arc<Vec<Validator>>>,
     /// The validators that this process has seen unslashed in a beacon node's response. If one of them is later reported as slashed, the
     /// slashing is recent.
@@ -153,8 +154,9 @@ impl ChainClient {
         self.send_fee_recipients().await;
     }
 
-    /// Updates the indices, metrics, status and slashing state from a validators response. The response must contain only validators from
-    /// the cluster lock, each at most once.
+    /// Processes the validator records that a beacon node returned: updates the validator indices, the metrics and the data for `phalanx
+    /// status`, and stops the duties of slashed validators. The response must contain only validators from the cluster lock, each at most
+    /// once.
     pub(super) async fn take_validators(&self, response: &[Validator]) {
         let validators = &self.state.validator_query.merge(response);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();

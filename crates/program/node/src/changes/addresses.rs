@@ -28,10 +28,11 @@ type ByNode = BTreeMap<String, Vec<String>>;
 /// entries identify peers by an index that such a change can shift.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct AddressFile {
-    /// The network addresses that `--p2p-peers` does not supply, by node public key. They belong to operators that joined, or got a new
-    /// peer index, after this node was set up.
+    /// The network addresses that `--p2p-peers` does not supply, by node public key. They belong to operators that joined or were
+    /// renumbered after this node was set up. The flag identifies operators by peer index, so renumbering invalidates its entries.
     addresses: ByNode,
-    /// The outdated entries of `--p2p-peers`. Each names an operator by position, but that position now belongs to another operator.
+    /// The outdated entries of `--p2p-peers`. Each identifies an operator by peer index (its position in the cluster lock), but a cluster
+    /// change has since given that index to another operator.
     outdated: BTreeSet<String>,
 }
 
@@ -50,8 +51,8 @@ pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
 
-/// Writes the file of peer addresses that will override `--p2p-peers` once the next cluster lock takes effect. No file is needed if the
-/// operators stay the same.
+/// Writes the file of peer addresses that will override `--p2p-peers` once the cluster change in `plan` takes effect. No file is needed if
+/// the operators stay the same.
 pub(super) fn prepare(
     config: &Config,
     lock: &Lock,
@@ -71,7 +72,8 @@ pub(super) fn prepare(
     directory::replace_file(&next_path(config), &json, 0o644)
 }
 
-/// Builds the JSON peer address file for the next cluster lock. Returns `None` if the operators do not change.
+/// Builds the JSON peer address file to use after a cluster change replaces the operators in `lock` with `next_operators`. Returns `None`
+/// if the operators do not change.
 ///
 /// `fresh_addresses` take precedence over the addresses in the current file.
 pub(super) fn next_file(

@@ -25,28 +25,28 @@ use super::addresses;
 use super::context::Context;
 use crate::keeper::protection;
 
-/// The delay before the node resumes a ceremony after an error.
+/// The delay before the node resumes a key ceremony (key generation or resharing) after an error.
 const RETRY: Duration = Duration::from_secs(30);
 
 const NEEDS_NO_CEREMONY: &str = "this change does not need a key ceremony";
 
 const DOPPELGANGER_CHECK_IS_RUNNING: &str = "its doppelganger check is still running";
 
-/// The outcome of a ceremony that ends without giving this node a new cluster lock.
+/// Why a key ceremony ended without giving this node a new cluster lock: this operator is leaving the cluster, or the ceremony failed.
 pub(super) enum Ended {
     /// This operator helped create the new key shares and is leaving the cluster. Holds the last epoch in which the old shares may sign, or
-    /// `None` if the ledger has no such epoch or could not be queried.
+    /// `None` if the slashing protection database has no such epoch or could not be queried.
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
 }
 
-/// How a successful ceremony ends for this node.
+/// This node's result from a successful key ceremony (key generation or resharing).
 enum Finished {
-    /// The ceremony gave this node the new cluster lock.
+    /// This operator stays in the cluster, and its node has the new cluster lock that the key ceremony produced.
     NewLock,
-    /// This operator leaves the cluster, and so gets no new lock. The field is the last epoch in which the old key shares may sign, as in
-    /// [`Ended::Left`].
+    /// The change removes this operator from the cluster, so its node gets no new cluster lock. Holds the last epoch in which the old key
+    /// shares may sign, or `None` if that is unknown.
     Left(Option<Epoch>),
 }
 
@@ -54,9 +54,9 @@ enum Finished {
 enum Outcome {
     /// The ceremony gave this node the new cluster lock.
     NewLock,
-    /// The ceremony can resume after an error, and another attempt is scheduled.
+    /// This attempt failed, but the key ceremony is not over. Another attempt is scheduled to resume it.
     Retry,
-    /// The ceremony has ended without a new lock for this node.
+    /// The key ceremony is over and this node has no new cluster lock, because the ceremony failed or this operator is leaving the cluster.
     NoLock(Ended),
 }
 
@@ -75,7 +75,9 @@ pub(super) struct Ceremony {
 
 struct Running {
     task: AbortOnDropHandle<Result<Finished, setup::Error>>,
-    /// True if the task was started with a new cluster lock that the operator had copied manually from a peer.
+    /// Whether a manually copied cluster lock was already present when the key ceremony's task started. An operator can copy the new lock
+    /// from a peer if this node missed the end of the ceremony. The task looks for it only at startup, so it must be restarted if the file
+    /// appears later.
     was_lock_copied_by_hand: bool,
 }
 
@@ -203,7 +205,8 @@ impl Ceremony {
         }
     }
 
-    /// Whether the key ceremony has left neither a new cluster lock nor the saved state (its journal) that it would need to resume.
+    /// Whether the key ceremony is over without a result: this node has neither a new cluster lock nor the saved state (the journal) that
+    /// it would need to resume.
     fn is_over_without_lock(&self) -> bool {
         !self.has_journal() && !self.has_new_lock()
     }
@@ -212,7 +215,8 @@ impl Ceremony {
         self.context.lock_rotation().output().exists()
     }
 
-    /// Handles the result of the ceremony's task. After an error, schedules another attempt if the ceremony can resume.
+    /// Handles the result of one attempt at the key ceremony. After an error, schedules another attempt and returns `Outcome::Retry` if the
+    /// ceremony can resume. Otherwise, the error ends the ceremony.
     fn handle_result(&mut self, result: Result<Finished, setup::Error>) -> Outcome {
         let error = match result {
             Ok(Finished::NewLock) => return Outcome::NewLock,
@@ -252,8 +256,8 @@ fn missing_lock_advice(context: &Context) -> String {
     )
 }
 
-/// Runs this node's part of the ceremony, and writes its progress to `status_text`. If `call_off` is cancelled, the node abandons the
-/// ceremony, unless it has already signed the new lock.
+/// Runs this node's part of the key ceremony for the cluster change `id`, and writes its progress to `status_text`. If `call_off` is
+/// cancelled, the node abandons the ceremony, unless it has already signed the resulting cluster lock, which a peer may then switch to.
 async fn take_part(
     context: Arc<Context>,
     id: Id,
@@ -281,15 +285,17 @@ async fn take_part(
     Ok(Finished::Left(last_epoch_in_ledger(&context).await))
 }
 
-/// Returns the epoch after which the ledger refuses to sign. Returns `None` if the ledger has no such limit or the query fails.
+/// Returns the last epoch in which the slashing protection database (the ledger) lets the current key shares sign. Returns `None` if it has
+/// no such limit or the query fails.
 async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     let handover = context.ledger.promised_handover().await.ok().flatten()?;
     Some(handover.last_epoch)
 }
 
-/// Aborts the ceremony, by cancelling `call_off`, shortly before the last epoch in which the old key shares may sign.
+/// Aborts a resharing, by cancelling `call_off`, if it is still unfinished shortly before the last epoch in which the old key shares may
+/// sign.
 ///
-/// The ceremony keeps running if this node has already signed the new lock, because a peer may have the complete lock and switch to it.
+/// It cannot be aborted once this node has signed the new cluster lock, because a peer may have all signatures and switch to that lock.
 /// This function then logs an error once per epoch. The error tells the operator to copy the lock from a peer or, if nobody has it, to
 /// resume with the old shares.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
@@ -368,7 +374,8 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     Ok(())
 }
 
-/// Returns the usable addresses of the operators that the change adds.
+/// Returns the network addresses of the operators that the cluster change `content` adds. Skips addresses that cannot be dialled or are
+/// unsafe to put in a configuration file.
 fn newcomer_addresses(content: &Content, lock: &Lock) -> Vec<PeerAddress> {
     let mut addresses = Vec::new();
     for (peer, newcomer) in content.newcomers(lock) {

@@ -1,4 +1,5 @@
-//! The handles and state that are shared by the tasks for cluster changes.
+//! The handles and state shared by the tasks that carry out changes to a running cluster, such as an exit, a new fee recipient or a new
+//! operator.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Builds the status text for each open suggestion: what it changes, plus every warning that `phalanx approve` shows.
+//! Builds the status text for each suggested cluster change that is still pending: what it changes and, while it awaits this operator's
+//! approval, every warning that `phalanx approve` shows.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -63,7 +64,8 @@ impl Details {
 }
 
 /// Returns the warnings that an operator should see before approving the cluster change `content`, such as that a validator is already
-/// exiting. Covers only warnings that depend on the node's files or the chain state.
+/// exiting. Covers only warnings that depend on the node's files or the chain state. The caller adds those about conflicts with other
+/// pending changes.
 fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content) -> Vec<String> {
     let lock = pool.lock();
     let data = &context.config.data;

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 
 use super::context::Context;
 
-/// The name and version of the side channel on which peers sync suggested cluster changes and their approvals. It runs over the node's
-/// existing connections.
+/// The name and version of the protocol with which peers sync the cluster changes that operators have suggested, and their approvals. It
+/// runs over the node's existing connections.
 const SUBPROTOCOL: &str = "changes/1";
 
 /// How often to ask a peer for missing messages about suggested cluster changes, while neither side has new ones. This polling only guards
@@ -52,7 +52,7 @@ pub(super) struct Exchange {
     builder_reports: PeerReports,
 }
 
-/// The polling state for a connected peer: when it was last queried, and when to query it again.
+/// When a connected peer was last polled for suggested cluster changes and approvals, and when to poll it again.
 struct Peer {
     last_query_at: Option<Instant>,
     is_in_flight: bool,
@@ -150,11 +150,11 @@ impl Exchange {
         Ok(())
     }
 
-    /// Polls the connected peers for signed messages about suggested cluster changes, such as approvals, that this node is missing. Skips a
-    /// peer whose polling interval has not elapsed. The interval is shorter if this node has a new message.
+    /// Polls the connected peers for the signed messages that this node is missing, such as an operator's suggestion or approval of a
+    /// cluster change. Skips a peer whose polling interval has not elapsed. The interval is shorter if this node has a new message.
     ///
-    /// A query lists this node's messages, so the peer can work out what each side is missing. It also carries `builders`, this node's
-    /// builder configuration, so the peer can catch up or detect a mismatch.
+    /// A query lists the messages that this node has, so the peer can work out what each side is missing. It also carries `builders`, this
+    /// node's builder configuration, so the peer can catch up or detect a mismatch.
     pub(super) fn query_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
         let mut query = Query::of(pool);
         query.builders = Some(builders);
@@ -183,7 +183,8 @@ impl Exchange {
         self.previous_query = Some(query);
     }
 
-    /// Sends the query in the background. The response arrives as an [`Event`].
+    /// Asks `peer`, in the background, for the messages about cluster changes that this node is missing. The response arrives as an
+    /// [`Event`].
     fn send_query(&mut self, peer: PeerIndex, query: &Query) {
         let host = Arc::clone(&self.host);
         let request = serde_json::to_vec(query).expect("a list always makes JSON");

@@ -1,5 +1,5 @@
-//! The task that drives the node lifecycle (`reconfiguration::lifecycle::Lifecycle`). It gathers the inputs, steps the state machine and
-//! executes the resulting actions.
+//! The task that drives `reconfiguration::lifecycle::Lifecycle`, the state machine that decides when the node backs up, expires or replaces
+//! its key shares. It gathers the inputs, steps the state machine and executes the resulting actions.
 
 mod jobs;
 mod keys;
@@ -32,7 +32,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// Runs the state machine that decides when the node backs up, expires or replaces its key shares, and when it restarts or stops. Executes
 /// the resulting actions until the task is aborted.
 ///
-/// `brake` lists the slashed validators. The duty engine stops signing if there are any.
+/// `brake` lists the slashed validators that have made the duty engine halt signing. This task saves that list, so that the halt survives a
+/// restart.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
     mut files: DirectoryWatch,
@@ -112,13 +113,13 @@ pub(super) async fn run(
 /// Returns true if any suggested cluster change is still pending. The caller must then poll the data directory, because file notifications
 /// do not cover a key ceremony's files.
 ///
-/// The operator could approve the change at any time, which may start a key ceremony. The node has to notice that and restart outside its
-/// sandbox, because the ceremony needs the key shares and the sandbox hides them.
+/// The operator's approval could start a key ceremony at any time. The node must notice that, because it has to restart without its sandbox
+/// to give the ceremony access to the key shares.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }
 
-/// Sleeps until `wake`, the time that a lifecycle step has requested. Sleeps forever if `wake` is `None`.
+/// Sleeps until `wake`, the time at which the `Lifecycle` state machine has asked to run again. Sleeps forever if `wake` is `None`.
 async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
     match wake {
         Some(time) => context.clock.until(time.0).await,
@@ -126,7 +127,8 @@ async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
     }
 }
 
-/// Executes a quick action immediately, or starts a background job for a slow one.
+/// Executes an action from the `Lifecycle` state machine. A quick one, such as notifying the duty engine, runs immediately. A slow one,
+/// such as encrypting key shares, starts a background job.
 async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &mpsc::Sender<Input>) {
     match action {
         Action::QueryPeers => context.host.refresh_peer_info(),

@@ -1,4 +1,5 @@
-//! Holds the node's current cluster lock and its next one. The next lock is read only once, because a lock can be large.
+//! Holds the node's current cluster lock and, during a cluster change, the *next* lock that will replace it. The next lock is read only
+//! once, because a lock can be large.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -19,8 +20,8 @@ type Stamp = (SystemTime, u64);
 #[derive(Clone)]
 struct LoadedLock {
     lock: Arc<Lock>,
-    /// The facts about `lock` that decide when the node switches to it, such as whether it is verified and the last epoch of the current
-    /// key shares.
+    /// What the node needs to decide when to switch to `lock`. This includes the last epoch of the current key shares, and whether `lock`
+    /// has been verified.
     facts: Next,
     /// The file's modification time and length when the lock was verified. `None` if the lock was never verified.
     verified_stamp: Option<Stamp>,
@@ -58,8 +59,10 @@ impl Locks {
         summaries
     }
 
-    /// Loads the cluster lock that will replace the current one, once a key ceremony or a recovery from peers has produced it. Marks that
-    /// lock as unverified if its file has changed since `verify_next` checked it.
+    /// Loads the cluster lock that will replace the current one, if it exists and is not cached yet. It comes from a key ceremony or from a
+    /// recovery from peers.
+    ///
+    /// Marks that lock as unverified if its file has changed since `verify_next` checked it.
     pub(super) fn refresh_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?
@@ -75,8 +78,8 @@ impl Locks {
         Ok(())
     }
 
-    /// Verifies the next lock with the same checks as at startup, and marks the lock as verified. Returns false if there is no next lock.
-    /// This can be slow.
+    /// Verifies the cluster lock that will replace the current one, with the same checks as at startup, and marks it as verified. Returns
+    /// false if there is no such lock. This can be slow.
     pub(super) fn verify_next(
         &self,
         lock_rotation: &LockRotation,
@@ -88,8 +91,8 @@ impl Locks {
         Ok(true)
     }
 
-    /// Caches the new cluster lock that the node is due to switch to. If its file was verified, `verified_stamp` holds that file's
-    /// modification time and length. `None` marks the lock as unverified.
+    /// Caches the new cluster lock that the node is due to switch to. `verified_stamp` is the modification time and length that the lock's
+    /// file had when it passed `verify_next`, kept to detect later edits. `None` marks the lock as unverified.
     fn set_next(&self, next_lock: NextLock, verified_stamp: Option<Stamp>) {
         let NextLock { lock, last_epoch } = next_lock;
         // The old key shares sign until `last_epoch`, and the new shares begin after it. `last_epoch` is `None` if the change keeps the

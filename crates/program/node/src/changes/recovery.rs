@@ -6,8 +6,8 @@
 //!
 //! Connected peers use their existing connection, even if their key shares belong to different cluster locks.
 //!
-//! Disconnected peers and removed nodes might reject this node's identity key. To reach them, it opens a short-lived connection (a *visit*)
-//! with a key derived from its identity key.
+//! Other nodes may refuse a regular connection, because their cluster lock no longer lists this node, or does not list it yet. This node
+//! reaches them through a *visit*: a short connection under a second libp2p identity, derived from its regular one.
 //!
 //! Proofs travel in both directions in each exchange, because sometimes only one of the two nodes can dial the other.
 
@@ -44,8 +44,10 @@ use super::locks::Locks;
 /// or proof that the cluster has moved to a newer cluster lock.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The maximum backoff between queries to a connected peer. A restored node also waits at most this long before redialling disconnected
-/// peers.
+/// The longest interval between checks with a connected peer for a cluster change that either node has missed. Each check may also transfer
+/// encrypted copies of key shares.
+///
+/// For a node restored from a backup, this also limits the interval between attempts to reach disconnected peers.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
@@ -92,10 +94,11 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
 }
 
 impl RecoveryProtocol {
-    /// Creates the protocol's state, and loads the encrypted copies of nodes' key shares that this node keeps on disk. This can be slow.
+    /// Creates the state of the recovery protocol, which updates nodes that missed a cluster change. This can be slow, because it loads the
+    /// share bundles (encrypted copies of nodes' key shares) from disk.
     ///
-    /// The operator may have supplied such a copy by hand, with `phalanx restore --parcel`. If it belongs to a newer cluster lock than the
-    /// node's own, its key shares are decrypted and stored for the node to switch to.
+    /// Also checks for a bundle that the operator supplied with `phalanx restore --parcel`. If that is for a newer cluster lock, its key
+    /// shares are decrypted and stored, so that the node can switch to that lock.
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
@@ -113,11 +116,14 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Lets the nodes of current and past operators connect as *visitors*, which may use only the recovery protocol. This is how a removed
-    /// operator's node can learn of its removal. The cluster rejects that node's identity key, so visitors connect with a key derived from
-    /// their identity key.
+    /// Lets the nodes of current and past operators connect as *visitors*, which can only exchange data about missed cluster changes. This
+    /// is how a removed node, whose regular identity is rejected, learns of its removal. A visitor uses a second libp2p key, derived from
+    /// its node's identity key.
     ///
-    /// Returns the peer list (cluster nodes, then visitors) and each peer's real identity key.
+    /// Returns:
+    ///
+    /// - the peer list: the cluster's nodes, followed by the visitors;
+    /// - for each peer index, the identity key of the node behind it, rather than the derived key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();

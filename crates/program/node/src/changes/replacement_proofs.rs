@@ -9,7 +9,7 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// This module's log target, fixed because log filters and the JSON log depend on it.
+/// This module's log target. It differs from the module path and must not change, because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::ends";
 
 /// The proof that this node's current cluster lock, or an earlier one, is outdated. It consists of statements, signed by the operators,
@@ -56,8 +56,8 @@ impl KnownProofs {
         outcome
     }
 
-    /// Copies two things from `pool`, the node's set of suggested cluster changes: the operators' signed reports that a change has
-    /// finished, and the changes that removed operators.
+    /// Copies two things from `pool`, the node's set of suggested cluster changes, into these proofs: the operators' signed reports that a
+    /// change has finished, and the suggestions to remove operators from the cluster.
     ///
     /// The pool is deleted when the node restarts with the new cluster lock. The copies are still needed after that, to prove to other
     /// nodes that the old lock is outdated.

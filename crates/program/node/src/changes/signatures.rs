@@ -15,7 +15,8 @@ use tokio::task::JoinSet;
 use super::context::Context;
 use crate::fees::PeerUpdate;
 
-/// How often to check whether the new registrations have taken effect.
+/// How often to check whether this node has adopted and saved the new validator registrations from an approved cluster change, such as a
+/// new fee recipient.
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The background jobs that combine the operators' partial signatures for approved cluster changes. Each change has at most one job.
@@ -60,8 +61,9 @@ impl Combining {
         });
     }
 
-    /// Collects the background jobs for combining signatures that have finished since the last call. Returns the IDs of the cluster changes
-    /// that they carried out, by applying new registrations or publishing exits.
+    /// Collects the background jobs that have finished since the last call. Each job combines the partial signatures for one cluster
+    /// change, then applies the resulting validator registrations or publishes the exits. Returns the IDs of the changes whose jobs
+    /// succeeded.
     pub(super) fn take_finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
@@ -130,8 +132,8 @@ async fn combine(
     results.into_iter().map(|result| result.signature).collect()
 }
 
-/// Passes new registrations to the fee recipient task, which stores them and sends them to the peers. Waits until these registrations, or
-/// newer ones, are in effect and on disk.
+/// Passes new validator registrations to the background task that manages the cluster's fee recipients, which stores them and sends them to
+/// the peers. Waits until these registrations, or newer ones, are in effect and on disk.
 async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {

@@ -1,5 +1,5 @@
-//! Switches to the next cluster lock during a restart, while the node is stopped. Also handles the first start with new key shares. The
-//! rules are in `reconfiguration::start`.
+//! Replaces the node's cluster lock with the new one from a cluster change. This happens during a restart, before the node resumes its
+//! duties. Also handles the first start with new key shares. `reconfiguration::start` decides when each of these may happen.
 
 use cluster::utc_time;
 use duty::Time;
@@ -36,10 +36,13 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Runs at startup. Fails if the operator has left the cluster.
+/// Applies the outcome of a cluster change when the node starts. Fails if the operator has left the cluster.
 ///
-/// If a cluster change has produced a new cluster lock, switches to it provided that the old key shares have expired. A lock that only adds
-/// validators needs just its key ceremony to be over. An interrupted switch is always completed.
+/// Switches to a new cluster lock, if there is one, in any of these cases:
+///
+/// - The lock replaces the key shares, and the old shares have expired.
+/// - The lock only adds validators, and its key ceremony is over.
+/// - An earlier switch to it was interrupted.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
@@ -56,7 +59,7 @@ pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Decides what the node has to do first when it starts: refuse to run, switch to the next cluster lock, or run.
+/// Decides what the node has to do first when it starts: refuse to run, switch to the new cluster lock from a cluster change, or run.
 pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     let node_state = config.data.node_state();
     // The node refuses to run if its operator has left this cluster. To check that, we must load the cluster lock, which is slow. So first
@@ -88,7 +91,8 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     Ok(action)
 }
 
-/// A node's first start with key shares that have never been used.
+/// Delays a node's first start with new key shares until they may sign. Holds the epoch in which they take over, and the marker file that
+/// records them as unused.
 pub(crate) struct FirstStart {
     marker: UnusedSharesMarker,
     shares: UnusedShares,
@@ -104,8 +108,8 @@ impl FirstStart {
         })
     }
 
-    /// Returns true if more than one epoch remains until the new key shares start signing, as is usual when an operator joins the cluster.
-    /// Slow startup work then cannot delay the node's first duties.
+    /// Returns true if more than one epoch remains until this node's new key shares start signing, as is usual when an operator joins the
+    /// cluster. There is then enough time for slow startup work, such as decrypting the keystores, before the first duty.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let remaining_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
@@ -148,10 +152,11 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the marker file which says that the key shares have never signed. Call this after [`FirstStart::wait`].
+    /// Marks the new key shares as used, by durably deleting the file which says that they have never signed. Call this after
+    /// [`FirstStart::wait`].
     ///
-    /// A starting node normally asks its peers whether its slashing protection database is missing signatures. Unused key shares can skip
-    /// that check, and this returns the time from which they may sign without it.
+    /// Returns the time from which the node may sign without first asking its peers whether its slashing DB is out of date. Shares that
+    /// have never signed do not need that check.
     ///
     /// Returns `None`, so that the check runs, if the first slot in which the shares may sign has already ended, or if the clock was set
     /// back.

@@ -1,5 +1,5 @@
-//! Stores each block proposal's timings in the earnings history. Also warns if one node is the consensus leader for more than its expected
-//! share of the proposals.
+//! Stores each block proposal's timings in the earnings database. Also warns if one node is the consensus leader, and so supplies the
+//! cluster's block, more often than the leader rotation assigns. That happens when the scheduled leaders' rounds fail.
 
 use std::sync::Arc;
 
@@ -75,8 +75,10 @@ impl BlockLog {
     }
 }
 
-/// Returns the consensus leader that has led a disproportionate share of the `latest` block proposals, if any. Ignores a block if its
-/// actual or scheduled leader is no longer in `peers`.
+/// Checks whether one node leads consensus on block proposals clearly more often than the leader rotation intends. Only the leader of the
+/// newest block in `latest` is checked. Returns that node and its counts if it exceeds the thresholds in `LeaderShare::if_skewed`.
+///
+/// A block is ignored if its actual or scheduled leader is no longer in `peers`.
 fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
     let position = |name: &Option<String>| {
         let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;

@@ -7,8 +7,8 @@ use eth::{Address, Hash32};
 use https::execution::{Error, Rpc};
 use serde_json::json;
 
-/// Fetches the receipt of a payload's last transaction, and the changes to the recipients' accounts. Either may be enough to prove payment,
-/// so one failing does not discard the other.
+/// Fetches evidence that a payload paid the fee recipients: the receipt of its last transaction, and the change in each recipient's balance
+/// and nonce. Either may be enough to prove payment, so if one request fails, the other's result is still returned.
 pub(super) async fn evidence(node: &Rpc, payload: &Payload, recipients: &[Address]) -> Execution {
     let mut execution = Execution::default();
     let Some(last) = payload.transactions.last() else { return execution };

@@ -1,4 +1,4 @@
-//! Checks on chain whom each of the cluster's blocks paid. The rules are in `earnings::Fee`.
+//! Checks on chain whether each of the cluster's blocks paid the expected fee recipient. The rules are in `earnings::Fee`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -93,8 +93,8 @@ impl FeeCheck {
         }
     }
 
-    /// Returns the initial `Fee` for the cluster's block in `slot`, with an unknown outcome. It has only what this node observed during the
-    /// proposal: the consensus leader, and the value of the candidate block that this node fetched.
+    /// Returns the initial record of the fee payment check for the cluster's block in `slot`, with an unknown outcome. It has only what
+    /// this node observed during the proposal: the consensus leader, and the value of the candidate block that this node fetched.
     fn unchecked(&self, slot: Slot) -> Fee {
         let spec = &self.chain.config.spec;
         let status = &self.chain.config.status;
@@ -110,7 +110,8 @@ impl FeeCheck {
         }
     }
 
-    /// Checks whom the block paid. Returns `None` if the beacon node cannot provide enough data yet.
+    /// Checks whether the block paid the expected fee recipient, and returns what was owed and received. Returns `None` if the beacon node
+    /// cannot provide enough data yet.
     pub(super) async fn check(&self, slot: Slot, block: Root) -> Option<Fee> {
         let response = self.chain.config.client.payment_if_shown(block).await;
         let payment = response

@@ -52,8 +52,8 @@ impl RewardsQuery<'_> {
         Err(Unreported::Blocks(epoch))
     }
 
-    /// Fetches whatever is missing from `payments`. If some requests failed but `payments` is still usable, returns the first failure as
-    /// `Ok(Some(_))`.
+    /// Fetches the block, sync committee and attestation rewards that are not yet in `payments`, the rewards of one epoch. If some requests
+    /// failed but `payments` is still usable, returns the first failure as `Ok(Some(_))`.
     pub(super) async fn complete(
         &mut self,
         payments: &mut Payments,

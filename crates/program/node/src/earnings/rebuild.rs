@@ -18,14 +18,13 @@ use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 /// path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// Returns the path of the earnings database if it cannot be trusted, and must be rebuilt before use. `open` says why the node is running
+/// Returns the path of the earnings database if it must be rebuilt before use, and otherwise `None`. `open` says why the node is running
 /// without its sandbox, and is `None` if it is sandboxed.
 ///
-/// The file is untrusted if a node that has run sandboxed now runs without the sandbox, for example for a key ceremony. A compromised
-/// sandboxed process could have crafted the file to attack SQLite, which now runs in the process that holds the key shares.
+/// A rebuild is needed if the node has run sandboxed before, but now runs without the sandbox, for example for a key ceremony. A
+/// compromised earlier run could have crafted the file to exploit SQLite, which would now have access to the key shares.
 ///
-/// Returns `None` if the reason is that the operator turned the sandbox off. Rebuilding needs a sandbox too, which that system may not
-/// support.
+/// The rebuild is skipped if the operator turned the sandbox off. It needs a sandbox itself, which that system may not support.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -33,10 +32,11 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
     if is_untrusted && path.exists() { Some(path) } else { None }
 }
 
-/// Rebuilds the earnings database at `untrusted`, if any, and returns once it is safe to open. Never returns if the rebuild fails.
+/// Rebuilds the earnings database at the path `untrusted`, and returns once it is safe to open. Returns immediately for `None`. Never
+/// returns if the rebuild fails.
 ///
-/// The file is untrusted because an earlier, sandboxed run of the node wrote it and may have been compromised. So this process does not
-/// parse it. It starts a sandboxed child process that prints the rows, and builds a new database from those.
+/// A compromised sandboxed node could have crafted the file to exploit SQLite. So a node that now runs without the sandbox, with access to
+/// the key shares, must not open it. Instead, a sandboxed child process prints the rows, and this process builds a new database from them.
 pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     let Some(path) = untrusted else { return };
     let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;
@@ -61,8 +61,9 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
     earnings::import_rows(path, BufReader::new(rows), end_reader)
 }
 
-/// Sandboxes this process, then exports the rows of the earnings database at `path` to standard output. The node rebuilds the database from
-/// this output, so that SQLite never parses the untrusted file in the process that holds the key shares.
+/// Sandboxes this process, then exports the rows of the earnings database at `path` to standard output. A compromised earlier run of the
+/// node could have crafted that file. So the node rebuilds the database from this output, and SQLite never parses the file in the process
+/// that holds the key shares.
 ///
 /// # Errors
 /// The process cannot be sandboxed, or the database cannot be read.

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use eth::ValidatorIndex;
 
-/// For each of the cluster's sync committee members, the number of its positions that signed in a block minus the number that did not.
+/// The sync committee participation of the cluster's validators in one block, for computing their rewards. A validator may hold several
+/// committee positions, so its value is the number of its positions that signed minus the number that did not.
 pub(super) struct NetParticipation(BTreeMap<ValidatorIndex, i64>);
 
 impl NetParticipation {
@@ -31,11 +32,11 @@ impl NetParticipation {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// Derives one block's reward per sync committee position, in Gwei, from the members' rewards that the beacon node `reported`. A
-    /// position earns this amount if it signed, and loses it if not. Returns `None` unless the amount reproduces every reported reward
-    /// exactly.
+    /// Returns the Gwei that each of the sync committee's positions earns for signing in one block, or loses for not signing. A validator
+    /// can hold several positions.
     ///
-    /// The amount is never derived from `proposer`, whose reported reward may also include its reward for including the others' signatures.
+    /// The amount is calculated from one validator's reward in `reported`, the beacon node's figures. That validator is never `proposer`,
+    /// whose figure may include its reward for proposing. Returns `None` unless the amount explains every reported reward exactly.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

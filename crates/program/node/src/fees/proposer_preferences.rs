@@ -17,15 +17,16 @@ use crate::chain::ChainClient;
 /// How many slots to wait for the peers to sign the same proposer preferences as this node. They may sign another gas limit, because their
 /// beacon nodes may report different gas limit schedules.
 ///
-/// If a peer has done so and this time has passed, the node falls back to the gas limit in the validator's registration, which all nodes
-/// know.
+/// If this time has passed and a peer has signed a different gas limit, the node falls back to the gas limit in the validator's
+/// registration, which all nodes know.
 const TIMEOUT_SLOTS: u64 = 2;
 
 /// How many epochs ahead of the current one peers may have signed proposer preferences.
 const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
-    /// Stores proposer preferences that have the cluster's signature, then sends them to every beacon node.
+    /// Saves fully signed proposer preferences to disk, then sends them to every beacon node. `assignments` identifies the validator for
+    /// each entry of `complete`, in the same order.
     pub(crate) async fn submit_preferences(
         &self,
         fork: Fork,
@@ -62,12 +63,13 @@ impl ChainClient {
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
     ///
-    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. But the nodes must sign the same
-    /// value. So if a peer has signed another limit, and the cluster has not published preferences yet, this node falls back to the limit
-    /// in the validator's registration, which all nodes know.
+    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. But all nodes must sign the same
+    /// value. So this node falls back to the limit in the validator's registration, which all nodes know, if all of these hold:
     ///
-    /// The fallback applies only after a short wait from slot `since`, when the node started signing these preferences, or if the proposal
-    /// is in the next slot.
+    /// - The cluster has not published preferences for the proposal yet.
+    /// - A peer has signed a different limit.
+    /// - The proposal is in the next slot, or `TIMEOUT_SLOTS` have passed since slot `since`, when the node started signing these
+    ///   preferences.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -94,15 +96,15 @@ impl ChainClient {
         resolved.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
     }
 
-    /// Whether the cluster has published any proposer preferences for the same proposal.
+    /// Whether the cluster has published any proposer preferences with the same slot, validator and dependent root as `preferences`.
     pub(crate) fn has_published(&self, preferences: &ProposerPreferences) -> bool {
         self.config.preferences.preferred().published_for(preferences).is_some()
     }
 
     /// Remembers `slot` if the cluster has published no proposer preferences for it. Call this when requesting the slot's block.
     ///
-    /// The record helps to explain a missed block. The preferences themselves cannot show this, because they are pruned before the miss is
-    /// reported.
+    /// Without preferences, the beacon node builds a block with the wrong fee recipient, so the record helps to explain a missed block. The
+    /// stored preferences cannot be checked instead, because they are pruned before the miss is reported.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
             let mut slots = self.state.without_preferences.lock();
@@ -111,7 +113,8 @@ impl ChainClient {
         }
     }
 
-    /// Records the proposer preferences found in a peer's partial signatures.
+    /// Records which proposer preferences `peer` has signed in `set`, so that this node can detect a disagreement about the gas limit.
+    /// Ignores sets for other duties.
     pub(crate) fn note_preferences(&self, peer: PeerIndex, set: &PartialSet) {
         if set.duty.kind != DutyKind::ProposerPreferences {
             return;
@@ -131,8 +134,8 @@ impl ChainClient {
 
     /// Rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal.
     ///
-    /// Until then, a gas limit that differs from the one this node would choose only causes a warning. If all validator clients use that
-    /// other limit, their signatures still combine, and such preferences are better than none.
+    /// If none are published yet, an unexpected gas limit only causes a warning. All validator clients may be using that limit, in which
+    /// case their partial signatures still combine. Publishing such preferences is better than publishing none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);
@@ -156,7 +159,8 @@ impl ChainClient {
         }
     }
 
-    /// The gas limit that this node expects, if these proposer preferences have a different one.
+    /// Compares the gas limit in `signed` with the one that this node expects. Returns the expected limit if they differ, or `None` if they
+    /// match or the validator is unknown.
     pub(crate) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
         let indices = self.state.indices.lock();
         let key = *indices.get(&signed.validator_index)?;

@@ -1,4 +1,5 @@
-//! Tracks which fee recipients are valid on a running node, and keeps them in sync with the files on disk.
+//! Tracks which fee recipients a running node accepts for each validator: the current one and, shortly after a change, the previous one.
+//! Keeps them in sync with `--overrides-file` and the file of previous fee recipients.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -46,8 +47,9 @@ pub(crate) struct FeeState {
     previous_recipients_file: PathBuf,
     is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
-    /// Exceptions to this node's fee recipient settings, as (validator, fee recipient, epoch of the proposal). The cluster has already
-    /// published each address in a proposer preferences message (Gloas), so the node accepts blocks that pay it.
+    /// Fee recipients that this node accepts despite its own settings, as (validator, fee recipient, epoch of the proposal). The cluster
+    /// has already published each one in proposer preferences (Gloas). They can differ from this node's settings because nodes learn of a
+    /// fee recipient change at different times.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
@@ -103,8 +105,9 @@ impl FeeState {
         validators
     }
 
-    /// Makes this node accept every fee recipient that the cluster has published in proposer preferences, even if its own settings would
-    /// reject it. The peers that signed the preferences may have learned of a fee recipient change at a different time than this node.
+    /// Makes this node accept every fee recipient that the cluster has announced for a proposal in its proposer preferences (Gloas).
+    /// Otherwise it could reject a block that pays the announced address. Its own settings can differ, because nodes learn of a fee
+    /// recipient change at different times.
     ///
     /// Returns true if the accepted recipients changed, in which case the caller must update the duty engine.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {

@@ -14,14 +14,14 @@ use url::{Host, Url};
 
 use crate::chain::ChainClient;
 
-/// How many blocks the cluster must have proposed before all builders on its builder list can be reported as never winning. That report is
-/// made if none of the cluster's recent blocks used a bid from any of them.
+/// If no builder on the cluster's builder list has won any recent block, the node reports this only once the cluster has proposed at least
+/// this many blocks.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
-/// Sets how many of the cluster's latest blocks are examined before reporting that one builder never wins: this number times the length of
-/// the builder list. A builder is reported if none of those blocks used its bid. Applies only if another builder on the list has won.
+/// The sample size, in blocks per listed builder, for reporting that one builder never wins. With 3 builders on the cluster's list, a
+/// builder is reported if none of the cluster's latest 48 blocks used its bid. Applies only if another listed builder has won.
 ///
-/// False alarms are rare: under 2% for a builder that should win a quarter as often as the average.
+/// A builder that wins a quarter as often as the average has less than a 2% chance of being reported by mistake.
 const BLOCKS_PER_BUILDER: usize = 16;
 
 const SAMPLED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
@@ -52,8 +52,8 @@ pub(super) async fn test_responses(chain: &ChainClient, reachable: &Reachable) -
     join_all(tests).await.into_iter().flatten().collect()
 }
 
-/// Probes a builder's status endpoint. A failure is inconclusive, because the beacon node may be able to reach a builder that this node
-/// cannot.
+/// Probes a builder's status endpoint, and returns the problem to report, if any. A failure is inconclusive, because the beacon node may be
+/// able to reach a builder that this node cannot.
 async fn test_response(chain: &ChainClient, builder: Builder, reachable: &Reachable) -> Option<Gap> {
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
@@ -93,8 +93,8 @@ fn is_loopback(address: &Url) -> bool {
     }
 }
 
-/// Tracks which builders have won the cluster's blocks under the current builder list, including before this process started. Never
-/// returns.
+/// Tracks whose bids the cluster's blocks have used, and reports configured builders that never win. Counts the blocks since the cluster's
+/// builder list last changed, including those from before this process started. Never returns.
 pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let config = &chain.config;
     let started = unix_now();
@@ -143,7 +143,7 @@ struct Wins<'a> {
     blocks: Vec<&'a Fee>,
     /// When this process started, in Unix seconds.
     started: u64,
-    /// The URLs of the builders that this node's beacon nodes have chosen since this process started.
+    /// The URLs of the builders whose bids this node's beacon nodes have chosen when producing blocks, since this process started.
     chosen: BTreeSet<String>,
 }
 

@@ -114,8 +114,8 @@ impl ChainClient {
         }
     }
 
-    /// Records the epoch's future proposals, for which the validator client is expected to sign proposer preferences and builder requests.
-    /// Slots that have already started are skipped, because the client may not have had time to sign.
+    /// Records the epoch's future proposals, so that the node can detect if the validator client fails to sign their proposer preferences
+    /// and `BuilderRequestAuth` messages. Slots that have already started are skipped, because the client may not have had time to sign.
     pub(crate) fn expect_client_proposals(&self, duties: &EpochDuties) {
         let spec = &self.config.spec;
         if spec.fork_at(duties.epoch) < Fork::Gloas {

@@ -30,8 +30,8 @@ impl<S: PartialEq> Schedule<S> {
 
     /// Returns true if it is time to test whether the component, such as a beacon node, is ready for Gloas.
     ///
-    /// `signs` is what is already known about the component, such as which Gloas API routes it is missing. If this differs from the last
-    /// call, the schedule is reset and the test is due immediately.
+    /// `signs` holds what the node has observed about the component without testing it, such as which Gloas API routes it is missing. If
+    /// this has changed since the last call, the test is due immediately.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
             *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };
@@ -40,10 +40,14 @@ impl<S: PartialEq> Schedule<S> {
     }
 
     /// Records the result of testing a beacon node, signer or other service for Gloas support, and schedules the next test. `gaps` are the
-    /// problems found. The test passes if none of them is conclusive.
+    /// problems found. The test passes if there are none, apart from possible false alarms.
     ///
-    /// Returns whether the node's status should show this result. Returns false only while a service that passed earlier gives no usable
-    /// response, so that restarting it raises no alert. That grace ends with its `TRIES`th failure in a row.
+    /// Returns whether the node's status should show this result. It is false only if all of these hold, so that restarting a service
+    /// raises no alert:
+    ///
+    /// - The service has passed before.
+    /// - The test failed only for lack of a usable response.
+    /// - Fewer than `TRIES` tests in a row have failed.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;

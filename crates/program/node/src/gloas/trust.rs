@@ -32,10 +32,12 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// Returns the latest block for which a builder in `listed` paid less than its bid promised, and also less than its `trusted_gwei`. That
-/// setting is the most that a builder's promised payment can count for when bids are compared.
+/// Finds the latest block in which a builder in `listed` broke its promise to pay, and returns the slot and that builder.
 ///
-/// The result includes a `phalanx suggest builders` command line that sets `trusted_gwei` to zero for all such builders.
+/// When the cluster compares bids, it relies on a promise only up to the builder's `trusted_gwei` setting. So an underpayment counts as a
+/// breach only if the builder also paid less than that.
+///
+/// The result includes a `phalanx suggest builders` command that sets `trusted_gwei` to zero for every builder with a breach.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
@@ -64,8 +66,8 @@ fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
         && fee.builder == Some(builder.name())
 }
 
-/// Formats `builder` as an argument for `phalanx suggest builders`. `trusted_gwei` becomes the `trust=` option, the limit up to which the
-/// builder's promised payments count.
+/// Formats `builder` as an argument for `phalanx suggest builders`. `trusted_gwei` becomes the `trust=` option, the limit up to which a
+/// payment that the builder promises counts towards the value of its bid.
 ///
 /// The result is safe to put in shell quotes, because a builder's URL and name cannot contain a quote.
 fn argument(builder: &Builder, trusted_gwei: u64) -> String {

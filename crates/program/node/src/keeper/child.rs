@@ -32,7 +32,7 @@ const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT
 /// manager kills the packaged service.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// How long the process may take to exit after it has closed its sockets.
+/// How long the sandboxed child process may take to exit after it has closed its sockets to this parent process.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long this parent process waits for the remaining log lines after the node's process has exited.
@@ -45,11 +45,12 @@ const LINE_BYTES: u64 = 1 << 16;
 /// The maximum number of distinct paths that are logged when the sandboxed node is denied access to a file.
 const MAX_LOGGED_DENIALS: usize = 32;
 
-/// What the process that holds the key shares needs to start the node as a sandboxed child process.
+/// The settings for starting the node as a sandboxed child process. They are used by the parent process, which holds the key shares.
 pub struct Program {
     /// The command-line arguments for the child process, which runs the same executable as this process.
     pub arguments: Vec<OsString>,
-    /// The first message that the parent process sends to the node's child process. [`Child::begin`] returns this message in the child.
+    /// Startup data for the sandboxed child process, such as the node's settings. The parent sends it as its first message, and
+    /// [`Child::begin`] returns it in the child.
     pub greeting: serde_json::Value,
     /// The log file to which the sandboxed node process may append. `None` if the node has no log file.
     pub log: Option<PathBuf>,
@@ -150,7 +151,7 @@ pub(crate) async fn run(
     Ok(exit_reason)
 }
 
-/// Whether the node inherits the environment variable `name`, which must be in upper case.
+/// Whether the sandboxed child process inherits the environment variable `name` from this parent process. `name` must be in upper case.
 fn is_inherited(name: &str) -> bool {
     VARIABLES.split(' ').any(|listed| {
         let is_prefix = listed.ends_with('_');

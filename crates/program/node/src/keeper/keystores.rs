@@ -222,7 +222,8 @@ impl Keystores {
         ready > 0
     }
 
-    /// Writes the key cache. This may need a slow key derivation, so call it after notifying the node that its key shares can sign.
+    /// Writes the key cache, an encrypted file of the keystores' decryption keys that speeds up the next start. This may need a slow key
+    /// derivation, so call it after notifying the node that its key shares can sign.
     pub(crate) fn save_key_cache(self) {
         if let Err(why) = self.directory.save_key_cache(&self.key_cache) {
             tracing::warn!(topic = "sign", %why, "Failed to save the key cache, so the next start will also be slow");

@@ -26,10 +26,10 @@ use crate::error::Failure;
 /// epochs and slot of 100,000 validators takes 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
-/// The maximum number of concurrent requests, such as for signatures, in the process that holds the key shares and the slashing protection
-/// database. A node makes only a few requests per slot.
+/// How many of the node's requests, such as for signatures, the process that holds the key shares handles concurrently. A node makes only a
+/// few requests per slot.
 const MAX_CONCURRENT_REQUESTS: usize = 256;
-/// The maximum number of messages that wait to be written to the socket.
+/// The maximum number of requests or responses queued for writing to the socket between the node and the process that holds the key shares.
 const MAX_QUEUED_MESSAGES: usize = 256;
 
 type Reply = Result<Response, Failure>;

@@ -23,17 +23,18 @@ const AS_ROOT: &[u8] = b"root\n";
 /// reads the file to warn about running as root.
 const AS_USER: &[u8] = b"user\n";
 
-/// The reason why a node runs unconfined. An unconfined node holds its key shares in its own process.
+/// The reason why a node runs without the sandbox ("unconfined"). Its key shares are then in the same process as its networking code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnconfinedReason {
     /// The operator has turned the sandbox off with `--confine=false`.
     Setting,
-    /// The system does not support confinement. The string says why.
+    /// This system does not support the sandbox. The string says why.
     System(String),
-    /// `--switch-keymanager-address` is set, so the node sends its new keystores to that keymanager API when its key shares are replaced.
+    /// The node runs without the sandbox because `--switch-keymanager-address` is set. It sends its new keystores to that keymanager API
+    /// when its key shares are replaced.
     ///
-    /// A sandbox could not keep the shares from compromised network code: while the API is down, that code could listen on the API's port
-    /// and receive the keystores.
+    /// A sandbox would not protect those keystores. While the API is down, compromised code inside the sandbox could listen on the API's
+    /// port and receive them.
     KeyManager,
     /// The node runs without the sandbox because the cluster lock file or the identity key file is a pipe. A pipe can be read only once,
     /// but with the sandbox two processes would each have to read it.
@@ -47,10 +48,11 @@ pub enum UnconfinedReason {
 }
 
 impl UnconfinedReason {
-    /// Returns the reason why a node with this configuration would start unconfined, or `None` if the node would be confined.
+    /// Returns the reason why a node with this configuration would start without the sandbox that isolates its networking code from the key
+    /// shares. Returns `None` if it would use the sandbox.
     ///
     /// # Errors
-    /// Confinement is required but impossible. Also fails if the system lacks the resources to test whether confinement works.
+    /// The sandbox is required but unavailable. Also fails if the system lacks the resources to test whether the sandbox works.
     pub fn of(config: &Config) -> Result<Option<UnconfinedReason>, Error> {
         UnconfinedReason::decide(config, sandbox::blocker)
     }
@@ -86,7 +88,8 @@ impl UnconfinedReason {
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
 
-    /// Returns the reason if a setting prevents the node from running in the sandbox, or `None` if none does.
+    /// Returns the reason if a setting rules out the sandbox that isolates the node's networking code from the key shares, or `None` if
+    /// none does.
     fn by_settings(config: &Config) -> Option<UnconfinedReason> {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
@@ -104,8 +107,9 @@ impl UnconfinedReason {
         None
     }
 
-    /// Returns a temporary reason for the node to run without the sandbox, if there is one. Either the node is still catching up after a
-    /// restore from a backup, or it has to take part in a key ceremony.
+    /// Returns a temporary reason, if any, for the node to run without the sandbox that isolates it from the key shares. Either the node
+    /// was restored from a backup and may have to fetch newer key shares, or it has to take part in a key ceremony. Both need access to the
+    /// shares.
     ///
     /// A key ceremony counts from the time it is approved until the node switches to the new cluster lock.
     pub(crate) fn temporary_reason_in(data: &DataDirectory) -> Option<UnconfinedReason> {
@@ -167,8 +171,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Returns true if the node ran as root the last time that it started in the sandbox. Each such start records this in a file in the data
-/// directory. If that file cannot be read, returns whether the calling process runs as root.
+/// Returns true if the node ran as root on its latest sandboxed start, so that `phalanx check` can warn about it. Each such start records
+/// this in a file in the data directory. If that file cannot be read, returns whether the calling process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,
@@ -176,7 +180,8 @@ pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     }
 }
 
-/// Writes a marker file to record that the node runs in the sandbox. The file also says whether the node runs as root.
+/// Writes a marker file to record that the node runs in the sandbox, and whether it runs as root. With this marker, a later start fails if
+/// the system's sandbox is unavailable, instead of falling back to running without it.
 pub(crate) fn note_confinement(data: &DataDirectory) -> Result<(), store::Error> {
     let path = data.path(names::RAN_CONFINED);
     let content = if crate::process::is_root() { AS_ROOT } else { AS_USER };

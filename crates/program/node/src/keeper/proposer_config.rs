@@ -34,8 +34,10 @@ pub(crate) struct NodeFacts {
 /// The result of updating the validator client's proposer config.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
-    /// Whether this update replaced an earlier version of the file. A running validator client keeps using that version until it is
-    /// restarted.
+    /// Whether the validator client needs a restart, because this update replaced a proposer config file that the client may have loaded.
+    ///
+    /// Also true if the operator had deleted the old file in response to a reported problem, since a running client still uses its
+    /// contents.
     pub(crate) is_rewritten: bool,
     pub(crate) problem: Option<Problem>,
 }
@@ -80,8 +82,8 @@ fn stamp(path: &Path) -> Stamp {
     Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
 }
 
-/// The inputs to the proposer settings that can change while the node runs. The cluster lock is not one, because a new lock restarts the
-/// node.
+/// The inputs to the validator client's proposer config that can change while the node runs: the builder registrations, the builder list
+/// and the network's scheduled gas limit. The cluster lock is not included, because a new lock restarts the node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Inputs {
     registrations: Stamp,
@@ -92,7 +94,8 @@ struct Inputs {
 /// Writes or checks the validator client's proposer config during one run of the node. Its methods block.
 pub(crate) struct Writer {
     config: Config,
-    /// The cluster lock. The reference is weak because a lock can take up megabytes, so it is reread from disk when needed.
+    /// The cluster lock. It can take up megabytes, so this weak reference does not keep it in memory. If it has been dropped, it is reread
+    /// from disk when needed.
     lock: Weak<Lock>,
     lock_hash: Root,
     network: eth::Version,
@@ -100,10 +103,10 @@ pub(crate) struct Writer {
     position: usize,
     /// The verified builder registrations that override a validator's fee recipient or gas limit in the cluster lock.
     ///
-    /// They are kept even if the file that they came from is lost. The node itself does the same, so the validator client's config stays
-    /// consistent with the values that the node uses.
+    /// They stay in this map even if the file that they came from is lost. The node keeps using them for its duties in that case, and the
+    /// validator client's config must match.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
-    /// When the next future-dated registration takes effect, in Unix seconds.
+    /// When the next builder registration whose timestamp is still in the future takes effect, in Unix seconds. `None` if there is none.
     next_due: Option<u64>,
     settings: Option<(Inputs, Settings)>,
     /// The file's inode, length and change time at the last update, and whether an external validator client was in use then. Used to skip
@@ -130,8 +133,8 @@ impl Writer {
         }
     }
 
-    /// Creates the proposer config if it is missing, without waiting for a beacon node. Obol's start scripts wait only two minutes for the
-    /// file.
+    /// Creates the validator client's proposer config file if it is missing, without waiting for the node to connect to a beacon node. The
+    /// scripts that start the validator client in Obol's stack wait only two minutes for this file.
     pub(crate) fn create_early(&mut self) {
         if self.config.relies_on_validator_client()
             && stamp(&self.config.proposer_config_path()).is_none()

@@ -1,7 +1,7 @@
 //! Decrypts the node's keystores, and finds out whether they need the operator's keystore passphrase.
 //!
-//! When a change to the cluster creates new keystores, they are encrypted with that passphrase only if the current ones are. The
-//! configuration does not show this, because the operator may have re-encrypted the keystores since the node started.
+//! When a change to the cluster creates new keystores, they are encrypted with that passphrase only if the current ones are. A configured
+//! passphrase does not prove that they are, because the operator may have re-encrypted the keystores since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;

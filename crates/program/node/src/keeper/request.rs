@@ -1,5 +1,5 @@
-//! The requests that a node can send to its keeper, the process that holds the key shares, and their responses. Requests to open files use
-//! a separate socket, served by the sandbox's file broker.
+//! The requests that a node can send to its keeper, the process that holds the key shares, and their responses. A sandboxed node's requests
+//! to open files are not defined here, and use a separate socket.
 //!
 //! Both ends run the same executable, so the format need not be compatible between releases.
 
@@ -19,21 +19,21 @@ use crate::error::Failure;
 ///
 /// No request returns a secret, or approves a cluster change or an exit in the operator's name.
 ///
-/// Key shares can have an expiry epoch, after which they stop signing. A request can make them expire sooner, but cannot postpone or remove
-/// the expiry. When a key ceremony replaces the shares, the operators agree on such an epoch. Only that ceremony can commit this node to
-/// it, or undo the commitment.
+/// Key shares can have an expiry epoch, after which they stop signing. A request can set the expiry or bring it forward, but cannot
+/// postpone or remove it. During a resharing, the operators agree on such an epoch. Only that key ceremony can commit this node to it, or
+/// undo the commitment.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the slashing protection database, or sign with the key shares.
     Custody(custody::request::Request),
     /// Read the keystores, and check that the slashing protection database can be opened. Allowed only once.
     ///
-    /// If the key shares are held in the node's own process, the field saves reading the cluster lock and the identity key a second time. A
-    /// separate key-holding process receives an empty field, because the identity key is secret and is never serialised.
+    /// `PreloadedFiles` passes along the cluster lock and the identity key, so that they need not be read again. It arrives empty if the
+    /// request goes to a separate process, because the identity key is secret and is never serialised.
     Prepare(#[serde(skip)] PreloadedFiles),
     /// Notifies the process that holds the key shares that the node is ready to start: it has read its files and bound its ports.
     Prepared,
-    /// Begin decrypting the keystores early, to make the start faster. This request is optional.
+    /// Begin decrypting the keystores now, instead of at the `Open` request. This only speeds up the start, so the node may skip it.
     DecryptAhead,
     /// Open the slashing protection database. Allowed only once each time the node runs.
     ///
@@ -61,12 +61,12 @@ pub(crate) enum Request {
     /// current shares.
     #[serde(rename = "DeleteFormer")]
     DeleteOldShares,
-    /// The cluster continues without this operator, so take the key shares out of use.
+    /// Record that this operator has left the cluster, and archive the node's key shares so that they are no longer used.
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
     Usage,
-    /// Respond only once the operator has asked to stop the node. A sandboxed node keeps this request pending, and shuts down when it
-    /// completes.
+    /// Wait until the operator asks to stop the node. A sandboxed node keeps this request pending with the process that holds the key
+    /// shares, and shuts down when that process responds.
     AwaitStop,
     /// Wait until the ledger's thread has ended.
     AwaitClosed,
@@ -77,10 +77,10 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// The cluster lock and the identity key that the node has already read. They are passed in `Request::Prepare`, so that the code that holds
-/// the key shares need not read them again.
+/// The cluster lock and the identity key, which the node passes to the handler of `Request::Prepare` so that it need not read them from
+/// disk again.
 ///
-/// `None` if that code runs in a separate process, because the identity key is secret and is never sent over a socket.
+/// `None` if that handler runs in a separate process, because the identity key is secret and is never sent over a socket.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
@@ -112,7 +112,8 @@ pub(crate) struct Decryption {
     /// A change counter, incremented whenever more key shares become ready for use. The node waits for this struct to change, so an
     /// increment notifies it of those shares. The value itself means nothing.
     pub(crate) uses: u64,
-    /// How many log lines about the decryption progress have been written so far.
+    /// How many times the progress of keystore decryption has been logged. The node waits for this struct to change, so each increment also
+    /// wakes it to pick up the key shares decrypted so far.
     pub(crate) reports: u64,
     /// The result of the decryption: true if at least one keystore has opened. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,

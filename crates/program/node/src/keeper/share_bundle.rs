@@ -21,8 +21,11 @@ pub(crate) enum Shares {
     Next,
 }
 
-/// Creates an encrypted copy of this node's key shares for the cluster lock `lock`. `recipients` are the public keys to encrypt to, whose
-/// secret keys are in the node's backups. `generation` labels the copy with the position of `lock` among the cluster's successive locks.
+/// Creates an encrypted copy of this node's key shares for the cluster lock `lock`. It is encrypted to the public keys `recipients`, whose
+/// secret keys are in this node's backups, so that a node restored from one of them can decrypt it.
+///
+/// `which_shares` selects the shares in use, or the new ones from a pending cluster change. `generation` labels the copy with the position
+/// of `lock` among the cluster's successive locks.
 ///
 /// This is slow, because it decrypts all keystores.
 pub(crate) fn seal(

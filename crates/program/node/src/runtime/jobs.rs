@@ -1,4 +1,5 @@
-//! Runs the engine's slow work. Each job runs in its own task, and its result comes back as an engine input.
+//! Runs slow work for the duty engine, the state machine that performs validator duties. Each job runs in its own task, and its result is
+//! fed back to the duty engine as an input.
 
 use std::sync::Arc;
 

@@ -15,7 +15,8 @@ use crate::restart::RestartReason;
 /// The minimum interval between log lines about one peer's faults.
 const BETWEEN_PEER_FAULTS: Duration = Duration::from_secs(1);
 
-/// How long a status message may stay queued for a peer. Newer ones have superseded it by then.
+/// How long the status message (heartbeat) that this node sends to each peer every second may stay queued. Newer ones have superseded it by
+/// then.
 const STATUS_LIFETIME: Duration = Duration::from_secs(2);
 
 impl Runtime {

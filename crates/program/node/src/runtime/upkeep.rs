@@ -72,8 +72,9 @@ impl Runtime {
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
-    /// Returns true if the node cannot currently sign with all of its key shares: its signers are missing some, it is withholding
-    /// attestations, or the doppelganger check is still running. The node must then keep any old shares that the current ones replaced.
+    /// Returns true if the node cannot currently sign with all of its key shares: its signers are missing some, a safety check is blocking
+    /// attestations, or the doppelganger check is still running. The current shares are then not known to work, so the node must not delete
+    /// any old shares that they replaced.
     ///
     /// If an external validator client holds the shares, false does not prove that they work. Only its attestations can show that.
     fn cannot_use_shares(&self) -> bool {

@@ -25,8 +25,8 @@ const MAX_BACKOFF: u64 = 4;
 /// block and attestations.
 const QUIET_PART: i64 = 60;
 
-/// Runs one background task per epoch to sign its proposer preferences, and the `BuilderRequestAuth` messages that authenticate bid
-/// requests to builders. Clones share these tasks, which end when the last clone is dropped.
+/// Signs the validators' proposer preferences, and the `BuilderRequestAuth` messages that authenticate bid requests to builders, in one
+/// background task per epoch. Clones share these tasks, which end when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct ProposerMessages {
     client: Arc<Client<EngineBackend>>,
@@ -77,7 +77,8 @@ impl ProposerMessages {
         }
     }
 
-    /// Restarts the signing tasks for all known epochs. Called when more key shares or different builders become available.
+    /// Restarts the tasks that sign proposer preferences and `BuilderRequestAuth` messages, for every epoch whose duties are still stored
+    /// here. Called when more key shares or different builders become available.
     pub(crate) fn request_again(&self) {
         let resolved: Vec<EpochDuties> = {
             let epochs = self.epochs.lock();

@@ -1,4 +1,5 @@
-//! Requests the selection proofs of an epoch's attesters, retrying until all are complete. A large cluster spreads this work across slots.
+//! Has the built-in validator client sign the selection proofs of an epoch's attesters, and retries until each has been combined with the
+//! peers' partial signatures. A large cluster spreads this work across slots.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::backend::EngineBackend;
 /// proofs at once would delay several slots' duties.
 const PROOFS_IN_A_BATCH: u64 = 512;
 
-/// A range of slots whose selection proofs are requested together, and the time since genesis at which to start.
+/// A range of slots whose selection proofs are signed together. `begin_ns` is when to start signing them, in nanoseconds since genesis.
 #[derive(Debug, PartialEq, Eq)]
 struct Batch {
     slots: Range<Slot>,

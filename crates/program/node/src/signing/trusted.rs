@@ -1,5 +1,5 @@
-//! A signer for the node's own key shares, whose signatures the node does not verify again. Signatures from remote signers and validator
-//! clients are always verified.
+//! A signer for the node's own key shares. Its signatures skip verification, because the shares have been checked against the cluster lock.
+//! Signatures from remote signers and validator clients are always verified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,8 +19,10 @@ use crate::error::Failure;
 use crate::keeper::link::Link;
 use crate::keeper::request::{Decryption, Request, Response};
 
-/// Signs with the key shares held by the keeper process, and marks the signatures as valid in the [`KeyTable`] without verifying them. This
-/// is safe because the keeper only accepts a key share if the cluster lock lists its public key for this node.
+/// Signs with the node's own key shares, through the process that holds them (the keeper). Tells the [`KeyTable`], which verifies partial
+/// signatures, to accept these signatures unchecked.
+///
+/// They are known to be valid, because the keeper only loads a key share whose public key matches this node's entry in the cluster lock.
 pub(crate) struct OwnShares {
     pub(super) keeper: Link,
     pub(super) custody: CustodyHandle,
@@ -43,12 +45,14 @@ impl OwnShares {
         Ok(Arc::new(shares))
     }
 
-    /// Waits until this node's validator keystores have been decrypted, and calls back as that progresses. Returns true if at least one was
-    /// decrypted.
+    /// Waits until this node's validator keystores have been decrypted. Returns true if at least one was.
     ///
-    /// - `on_ready` is called when more key shares can sign.
-    /// - `on_report` is called instead whenever the progress is logged, and at the end. It may be expensive.
-    /// - `urgent` is given the validators whose shares are ready, and returns those to decrypt next.
+    /// After each progress update, it calls one of these:
+    ///
+    /// - `on_report`, if the update was logged or is the last one. This callback may be expensive.
+    /// - `on_ready`, for all other updates, which mean that more key shares can sign.
+    ///
+    /// It then calls `urgent` with the validators whose shares are ready, to ask which ones to decrypt next.
     pub(super) async fn follow(
         &self,
         on_ready: impl Fn(),

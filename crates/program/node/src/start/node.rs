@@ -43,8 +43,8 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// Set if the key shares have never signed, so that the peers need not confirm that the slashing protection database is up to date. The
-    /// duty engine uses it as its start time, and the node signs from the following slot on.
+    /// The time that the duty engine treats as the node's start, if the key shares have never signed. The node signs from the following
+    /// slot on, and skips asking its peers whether its slashing DB is out of date.
     ///
     /// `None` unless this is the first start with new shares, and the first slot in which they may sign has not ended yet.
     pub(super) unused_since: Option<duty::Time>,

@@ -67,7 +67,8 @@ pub(super) struct Signing {
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// The extra inputs needed at startup by the background tasks that handle cluster changes, restores and backups.
+/// The startup state and channels that `Parts::follow_lifecycle` passes to the background tasks that handle cluster changes, restores and
+/// backups.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) proofs: changes::KnownProofs,
@@ -265,9 +266,10 @@ impl Parts<'_> {
 
     /// Starts the background tasks that manage:
     ///
-    /// - cluster changes, restores and backups;
+    /// - changes to the cluster's operators, validators or settings;
+    /// - restores and backups;
     /// - the peers' addresses;
-    /// - the brake, which stops all the cluster's validators if one of them is slashed.
+    /// - the emergency stop of all the cluster's validators if one of them is slashed (the "brake").
     pub(super) fn follow_lifecycle(
         &self,
         tasks: &mut Tasks,

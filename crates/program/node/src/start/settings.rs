@@ -252,8 +252,8 @@ fn nonce() -> [u8; 16] {
     nonce
 }
 
-/// Creates the `BuilderSetting`, which decides whether the node accepts builders' blocks. It starts from the local configuration alone,
-/// because no peer has reported its setting yet.
+/// Creates the `BuilderSetting`, which decides whether the node accepts builders' blocks. If the operator has not set `--builder-api`, the
+/// node follows its peers. Until they report their settings, it uses the value that it last adopted from them.
 pub(super) fn builder_setting(config: &Config, membership: &Membership) -> duty::BuilderSetting {
     duty::BuilderSetting::new(
         membership.me,

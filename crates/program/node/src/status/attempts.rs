@@ -15,17 +15,17 @@ use tokio::task::spawn_blocking;
 use super::Status;
 use crate::chain::ChainClient;
 
-/// How many epochs in the future a saved success or failure may be dated. The node saves these for its beacon nodes, signers and builders,
-/// and discards any with a later date when it loads them.
+/// How many epochs in the future a saved attempt may be dated. Later ones are discarded when loaded from disk. An attempt records whether a
+/// beacon node, signer or builder succeeded at its latest task.
 ///
-/// A result is dated by its duty's slot. That slot can be in the future, because proposer preferences are signed up to two epochs in
+/// An attempt is dated by its duty's slot. That slot can be in the future, because proposer preferences are signed up to two epochs in
 /// advance.
 const EPOCHS_AHEAD: u64 = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maintains the record of whether each component, such as a beacon node or signer, succeeded in its latest attempt at each kind of work.
-/// Restores the record from disk, then updates it every slot and persists changes. Never returns.
+/// Tracks the result of the latest attempt by each beacon node, signer or builder at each kind of work, such as signing a block. Loads
+/// earlier results from disk, then updates them every slot and saves any changes. Never returns.
 pub(crate) async fn keep(chain: ChainClient, identity: Identity, me: PeerIndex, data: DataDirectory) {
     note_builders(&chain);
     restore(&chain, data.clone()).await;

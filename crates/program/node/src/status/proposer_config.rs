@@ -1,5 +1,5 @@
-//! Requests updates of the validator client's proposer config, and shows the result in the status. The keeper (the process that holds the
-//! key shares) writes the file.
+//! Asks the keeper (the process that holds the key shares) to update the validator client's proposer config file, and reports the result in
+//! `phalanx status`.
 
 use std::time::Duration;
 
@@ -13,12 +13,15 @@ use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long the status advises restarting the validator client after its proposer config was rewritten. The advice has a time limit because
-/// the node cannot detect the restart. If the client keeps sending outdated settings, `gloas::client` reports that separately.
+/// How long `phalanx status` advises restarting the validator client after its proposer config file (fee recipients and gas limits) was
+/// rewritten. The advice has a time limit because the node cannot detect the restart. If the client keeps sending outdated settings, a
+/// separate check reports that.
 const RESTART_REMINDER: Duration = Duration::from_secs(3_600);
 
-/// Periodically requests that the keeper (the process that holds the key shares) update the proposer config, and records the result in the
-/// status. Runs until the task is aborted.
+/// Periodically asks the keeper (the process that holds the key shares) to update the validator client's proposer config file, and records
+/// the result for `phalanx status`. Runs until the task is aborted.
+///
+/// `relies_on_client` is true if the node is configured to depend on an external validator client for signing.
 pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: bool) {
     let spec = &chain.config.spec;
     let mut rewritten_at = None;

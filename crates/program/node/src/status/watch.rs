@@ -16,8 +16,8 @@ use tokio::time::sleep;
 use super::Status;
 use crate::keymanager::FailedImports;
 
-/// While a peer reports that it cannot perform its duties, this node requests the peers' status once per this many ticks of
-/// `POLL_INTERVAL`. The regular refresh could take a minute to show that the peer has recovered.
+/// How often to request the peers' status while one of them reports that it cannot perform its duties. The interval is `RETRY_AFTER *
+/// POLL_INTERVAL`. The regular refresh could take a minute to show that the peer has recovered.
 const RETRY_AFTER: u64 = 5;
 
 /// Once per this many ticks of `POLL_INTERVAL`, the node notes when each problem in its status report began. That is often enough, because

@@ -30,7 +30,7 @@ struct Kept {
     read: fn(&Scene) -> u8,
 }
 
-/// A store's guarantee about when a write reaches its file.
+/// When the storage code under test guarantees that written data is in its file, and so survives the process being killed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Promise {
     /// The storage code under test writes synchronously: the data is in its file by the time the write function returns.
@@ -38,7 +38,8 @@ enum Promise {
     /// The data is in the file under test as soon as the write call returns. However, the file is locked, so the test cannot read it until
     /// the writing process has ended.
     AtReturnAndLocked,
-    /// The data reaches the file under test in the background, soon after the write call returns, even if no further write follows.
+    /// The storage code writes in the background: the data reaches its file soon after the write call returns, even if no further write
+    /// follows.
     InBackground,
 }
 
@@ -142,8 +143,8 @@ const ORDER: &str = "PHALANX_TEST_WRITER";
 /// prefix.
 const RETURNED: &str = "returned ";
 
-/// The number of the last write that the crash test's child process may make. The test numbers the writes to a file in sequence, and aims
-/// to kill the process before it gets this far.
+/// The `kill_at_work` test runs a child process that writes to a file repeatedly, numbering its writes. The child stops after the write
+/// with this number, but is normally killed before then.
 const LAST_CHANGE: u8 = 30;
 
 /// The `kill_at_work` test runs a child process that makes a numbered series of writes to a file. It kills the child once the write with
@@ -175,11 +176,11 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// Tests that the file described by `kept` survives a kill during writing. A child process makes numbered writes to it, and is killed soon
-/// after write number `KILLED_AFTER`. Writes 1 and 2 must already be in the file.
+/// Tests that the file described by `kept` survives its writer being killed. The writes are numbered, and the file must start out at write
+/// 2. A child process continues from write 3, and is killed soon after it completes write `KILLED_AFTER`.
 ///
-/// The file must then hold the last write that returned, or the one after it. A file that is written in the background may be further
-/// behind, but must have reached write number `KILLED_AFTER`.
+/// The file must then hold the last write that the child completed, or the one that was in progress. A file that is written in the
+/// background may lag behind, but must have reached write `KILLED_AFTER`.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {
@@ -250,7 +251,8 @@ impl WriterProcess {
         }
     }
 
-    /// Kills the writer process. Returns the number of the latest change that it reported as written.
+    /// Kills the child process that writes increasing sequence numbers to the file under test. Returns the last number that it reported as
+    /// written, or 0 if there was none.
     fn kill(mut self) -> u8 {
         self.child.kill().expect("the writer is ours");
         self.child.wait().expect("the writer ends");

@@ -165,8 +165,8 @@ impl Sealed {
     }
 }
 
-/// Converts the passphrase for age, stripping control characters as keystores do. Otherwise a password file's trailing newline could not be
-/// typed into `age`.
+/// Converts the passphrase for the `age` encryption library, stripping control characters as EIP-2335 keystores do. Otherwise a password
+/// file's trailing newline would be part of the passphrase, and nobody could type it at the `age` tool's prompt.
 fn secret(passphrase: &Passphrase) -> SecretString {
     passphrase.expose().chars().filter(|character| !character.is_control()).collect::<String>().into()
 }

@@ -39,7 +39,8 @@ pub struct Sources {
     pub overrides_file: PathBuf,
     /// The keystore directory, which need not exist.
     pub keystores: Option<PathBuf>,
-    /// The keystore passphrase, if `named_files` has no passphrase file. It is only used to check the keystores, and is not backed up.
+    /// The keystore passphrase, if no passphrase file is among the files to back up (the `named_files` field). It is only used to check the
+    /// keystores, and is not backed up.
     pub passphrase: Option<Passphrase>,
     /// Additional files that the node needs in order to start or sign, such as TLS keys, as pairs of flag name and path. Has an entry for
     /// each flag in [`NAMED_FILES`](super::content::NAMED_FILES) that the operator has set.
@@ -171,7 +172,8 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
 /// Checks that no cluster change would make the backup incomplete. Fails if the node is still waiting for new key shares, or is in the
 /// middle of switching its files to a new cluster lock.
 ///
-/// Also fails if the node has left the cluster, or if the slashing protection database does not fit the cluster lock.
+/// Also fails if the node has left the cluster, or if the slashing protection database belongs to a different cluster lock and cannot be
+/// carried over to `lock`.
 fn require_settled(
     sources: &Sources,
     lock: &Lock,

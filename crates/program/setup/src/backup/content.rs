@@ -8,7 +8,8 @@ use store::row::{Backup as Fate, Shape};
 use store::{lock_rotation, names};
 use zeroize::Zeroizing;
 
-/// The latest backup format version that this release reads and writes. Increment it when the set of files changes.
+/// The latest backup format version that this release reads and writes. Increment it when the set of files that a backup may contain
+/// changes.
 pub(super) const FORMAT: u64 = 6;
 
 /// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
@@ -28,7 +29,8 @@ pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
 /// The name of the manifest, which is the first file in the archive.
 pub(super) const MANIFEST: &str = "backup.json";
 
-/// The EIP-3076 file with the ledger's highest signed blocks and attestations. Nodes never import a file of this name automatically.
+/// The name of the backup's EIP-3076 export of the slashing protection database (the ledger), with each validator's highest signed block
+/// and attestation. Only a restore reads it: a starting node never imports a file of this name.
 pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 
 /// The name, without the leading `--`, of the command-line flag that gives the path of the keystore passphrase file.
@@ -57,7 +59,8 @@ pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
 }
 
-/// Returns the path inside a backup archive for `name`, a file from the ceremony's output directory.
+/// Returns the path inside a backup archive for the file `name` that a key ceremony has produced for a pending cluster change, such as the
+/// new cluster lock.
 pub(super) fn in_result(name: &str) -> String {
     format!("{}/{}/{name}", names::NEXT, lock_rotation::OUTPUT)
 }
@@ -70,7 +73,8 @@ pub struct Manifest {
     pub made_at: u64,
     /// The hash of the backup's cluster lock.
     pub lock_hash: Root,
-    /// The last epoch in which the backed-up key shares may sign, if the slashing protection database had recorded one for a key rotation.
+    /// The last epoch in which the backed-up key shares may sign before new shares replace them. `None` if the slashing protection database
+    /// had no such limit when the backup was made.
     pub handover: Option<Promise>,
     /// True if the backup has all of the node's key shares, and every keystore was decrypted successfully. Releases up to 0.2.0 neither
     /// write nor read this field.
@@ -132,7 +136,8 @@ fn first_format(name: &str) -> Option<u64> {
     }
 }
 
-/// Returns the oldest format that supports all of `paths`, so that as many releases as possible can restore the backup.
+/// Returns the oldest backup format version that allows all the files named in `paths`, so that as many releases as possible can restore
+/// the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     let since = |path: &String| {
         if *path == named_file(KEYMANAGER_TOKEN) {

@@ -6,7 +6,7 @@ use error_help::{Explain, Explanation};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
-    /// The node's files are in a state that would not produce a restorable backup.
+    /// The node's files would not produce a restorable backup, for example because it is in the middle of switching to a new cluster lock.
     Unfit(Explanation),
     /// The file is not a backup.
     NoBackup(String),

@@ -1,5 +1,5 @@
-//! Reads the keystores for a backup, and tests that each one decrypts. The backup must be usable, because the node deletes its old key
-//! shares once a backup exists.
+//! Reads the keystores for a backup, and tests that each one decrypts. The backup must be usable: after a key rotation, the node deletes
+//! its previous key shares once the new ones are backed up.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -18,8 +18,8 @@ pub(super) struct Keystores {
     pub(super) files: Vec<(String, Zeroizing<Vec<u8>>)>,
     /// How many of the key shares that should be backed up have no keystore in the directory.
     pub(super) missing: usize,
-    /// Whether the passphrase is missing or wrong. If so, the backup includes the keystores that need the passphrase, but does not check
-    /// them.
+    /// Whether the keystore passphrase is missing or wrong. If so, the backup includes the keystores that need it, but does not test that
+    /// they decrypt.
     pub(super) are_locked: bool,
     /// Whether some keystores have no password file, and so need the passphrase.
     pub(super) needs_passphrase: bool,

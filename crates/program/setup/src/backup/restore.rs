@@ -20,8 +20,8 @@ pub struct Restored {
     pub validators: usize,
 }
 
-/// Atomically restores the backup into the directory `place`, which must be empty or not exist. The node is marked as restored, so it takes
-/// the precautions in docs/protocol/rollback-check.md when it starts.
+/// Atomically restores the backup into the directory `place`, which must be empty or not exist. The node is marked as restored, so it signs
+/// no attestations or blocks until it has checked that its key shares are still current (docs/protocol/rollback-check.md).
 ///
 /// # Errors
 /// Fails if the backup is incomplete or inconsistent, or if the directory is not empty or cannot be written.

@@ -33,7 +33,8 @@ pub struct Content {
 }
 
 impl Content {
-    /// Encrypts the content to the recovery keys `recipients`, and signs the bundle with the node's identity key.
+    /// Encrypts these key shares and peer addresses into a `ShareBundle`, and signs it with the node's identity key. `recipients` are the
+    /// public recovery keys to encrypt to. Their secret keys are in the node's backups.
     ///
     /// # Errors
     /// No recovery key is valid, or the cluster has too many validators for one bundle.
@@ -70,8 +71,8 @@ impl Content {
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
-    /// Identifies the restored cluster lock, and orders it relative to the cluster's earlier and later locks. Adding validators or
-    /// replacing the key shares creates a new cluster lock.
+    /// The position of the restored cluster lock in the cluster's history, used to tell whether another lock is newer. Each resharing or
+    /// addition of validators creates a new lock, called a *generation*.
     pub generation: Generation,
     /// The last epoch in which the restored key shares may sign, if the cluster has replaced them since the backup. `None` until the node
     /// has received proof of that replacement, which states the epoch.
@@ -151,12 +152,10 @@ impl Recovering<'_> {
     /// Returns the slashing protection history to import before the restored node switches to the cluster lock `new_lock`. `bundle` is the
     /// encrypted copy of the node's key shares for `new_lock`.
     ///
-    /// - If those shares replace the ones in the backup, and `bundle` states the last epoch in which the replaced shares could sign, the
-    ///   history forbids signing in that epoch or earlier.
+    /// - If `bundle` has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
     /// - Otherwise, the history only states that the validators added by `new_lock` have never signed.
     ///
-    /// The history omits what the node signed between the backup and the restore. The node requests that from its peers before it signs
-    /// again.
+    /// It omits what the node signed between the backup and the restore. The node requests that from its peers before it signs again.
     pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
@@ -181,7 +180,8 @@ impl Recovering<'_> {
 }
 
 impl Backup {
-    /// Creates a recovery key for this backup. The secret key is stored only in the backup. The public key is added to the node's `keys`.
+    /// Creates a recovery key, with which a node restored from this backup can decrypt copies of its newer key shares. The secret key is
+    /// stored only in the backup. The public key is added to the node's `keys`.
     pub fn add_recovery_key(&mut self, keys: &mut RecoveryKeys) {
         let (recipient, secret) = RecoverySecret::new_recovery_key();
         keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });

@@ -10,7 +10,8 @@ use qbft::PeerIndex;
 
 use crate::Error;
 
-/// The prefix of the reason that a node sends when it leaves a ceremony because cluster setup was aborted.
+/// The prefix of the reason that a node sends when it leaves the key ceremony (the last step in setting up a new cluster) because the whole
+/// setup was aborted.
 const ENDED: &str = "the set-up has ended: ";
 
 /// How long each attempt to notify the peers of the aborted setup lasts. Peers dial each other every second, so a running peer has several
@@ -25,7 +26,8 @@ pub(crate) fn used_twice(operator: PeerIndex) -> String {
     )
 }
 
-/// Returns the reason why setup was aborted, if that is what made the ceremony fail.
+/// If the key ceremony failed because a node aborted the whole setup of the new cluster, returns the reason for that abort. Returns `None`
+/// for any other failure.
 pub fn end_of_set_up(failure: &Error) -> Option<&str> {
     let Error::CeremonyFailed { why } = failure else { return None };
     Some(why.split_once(ENDED)?.1)
@@ -42,7 +44,8 @@ pub(super) fn give_up(host: &Host, stage: Stage, why: &str) -> String {
     why
 }
 
-/// Makes one attempt to notify the `waiting` operators that setup was aborted. Returns every operator that responded by aborting too.
+/// Makes one attempt to notify the `waiting` operators that cluster setup was aborted. Returns the operators whose nodes acknowledged this
+/// by sending their own abort message.
 pub(crate) async fn call_off(
     config: Config,
     why: &str,

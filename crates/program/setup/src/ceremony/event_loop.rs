@@ -20,7 +20,7 @@ use super::local_jobs::LocalJobs;
 use super::operator_names::OperatorNames;
 use crate::Error;
 
-/// Maximum number of events that are written to the journal in one batch.
+/// Maximum number of network events, such as peer messages, that are written to the key ceremony's write-ahead log in one batch.
 const BATCH: usize = 256;
 
 /// How long a key ceremony stage may go without progress before the operator is shown which peers it is waiting for.
@@ -67,8 +67,8 @@ impl CeremonyLoop {
         }
     }
 
-    /// Runs the key ceremony until it finishes or fails, and returns the new cluster lock if this node has one. `first` holds the
-    /// ceremony's initial outputs, which are carried out before any event is read.
+    /// Runs the key ceremony until it finishes or fails. Returns the new cluster lock, or `None` if this operator is leaving the cluster.
+    /// `first` holds the ceremony's initial actions, such as messages to send, which are carried out before any event is read.
     ///
     /// `stop` ends this node's run immediately. `called_off` aborts the ceremony because the cluster change was cancelled, unless this node
     /// has already signed the new cluster lock.
@@ -176,8 +176,8 @@ impl CeremonyLoop {
         Progress::Waiting { stage: waiting.stage, missing }
     }
 
-    /// Returns true if `progress` should be shown immediately. That is the case when a new stage begins, and when a peer connects at the
-    /// start of the ceremony.
+    /// Returns true if `progress` should be reported to the operator immediately. That is the case when the key ceremony moves to its next
+    /// stage, and when a peer connects at the start of the ceremony.
     fn is_due(&self, progress: &Progress) -> bool {
         match (&self.shown, progress) {
             (Some(shown), progress) if shown == progress => false,
@@ -201,10 +201,10 @@ impl CeremonyLoop {
     }
 }
 
-/// In the key ceremony's last stage, returns the peers that have not left yet. In any other stage, returns an empty list.
+/// In the key ceremony's last stage, returns the peers that this node has not yet seen leave. In any other stage, returns an empty list.
 ///
-/// In the last stage this node has finished, but stays connected because these peers may not have received its final message yet. The
-/// caller waits only until a timeout, because this node does not notice a peer that left while this node was down.
+/// In the last stage this node has finished, but stays connected because these peers may not have received its final message yet. A peer
+/// that left while this node was down stays on the list forever, so the caller needs a timeout.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

@@ -17,12 +17,12 @@ use store::{DataDirectory, cluster_files, names};
 
 use crate::Error;
 
-/// The locations of the running node's fee recipient files.
+/// Where the running node stores the fee recipient changes made since its cluster lock was created.
 #[derive(Clone, Debug)]
 pub struct FeeFiles {
     /// The file of registrations that override those in the lock. It need not exist.
     pub overrides_file: PathBuf,
-    /// The node's data directory, which holds the list of previous fee recipients.
+    /// The node's data directory. It lists the previous fee recipients, which the node still accepts for a grace period after a change.
     pub data: DataDirectory,
 }
 
@@ -39,10 +39,11 @@ pub(super) struct FeeHandover {
 }
 
 impl FeeHandover {
-    /// Reads the operator's file of fee recipient overrides.
+    /// Starts carrying the fee recipient overrides over to the cluster that a key ceremony will produce, by reading the operator's
+    /// overrides file.
     ///
-    /// This is called at the start of the key ceremony. A corrupt file then fails the ceremony early, before it has set a last epoch in
-    /// which the old key shares may sign.
+    /// Call this at the start of the ceremony. A corrupt file then fails it early, before the slashing DB has been told to stop signing
+    /// with the current key shares.
     pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
         let running = lock.cloned().zip(files.cloned());
         let at_start = match &running {
@@ -57,8 +58,8 @@ impl FeeHandover {
         fees::newest(self.at_start.iter().copied()).into_values().collect()
     }
 
-    /// Fetches from each peer the builder registrations that override those in the cluster lock. They are not verified until they are
-    /// passed to `files`.
+    /// Fetches from each peer the builder registrations that have changed a fee recipient or gas limit since the cluster lock was created.
+    /// They are not verified until they are passed to `FeeHandover::files`.
     pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let send = |peer| async move {
@@ -94,7 +95,7 @@ impl FeeHandover {
         }
     }
 
-    /// Returns warnings for the operator that the directory written by the cluster change may have outdated fee recipients. Each gives the
+    /// Returns warnings that the node's new data directory, which the key ceremony writes, may have outdated fee recipients. Each gives the
     /// cause and a suggested fix.
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |why: &String| {
@@ -134,8 +135,8 @@ impl FeeHandover {
     }
 }
 
-/// Returns the valid `registrations` that are in effect now, followed by those with a timestamp in the near future, which take effect at
-/// that time.
+/// Filters `registrations` to those that are correctly signed and newer than the cluster lock's. Returns the ones in effect now, followed
+/// by those that take effect within `CLOCK_TOLERANCE_S` seconds.
 fn holding(
     lock: &Lock,
     files: &FeeFiles,

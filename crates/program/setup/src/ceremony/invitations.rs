@@ -1,5 +1,5 @@
-//! Detects a connection that uses an invitation's key after all operators have joined. That means someone else has a copy of the
-//! invitation.
+//! Detects a leaked invitation to a new cluster. An invited node connects with a key derived from its invitation only while it is joining.
+//! A connection with that key after all operators have joined means that someone else has a copy.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,14 @@ use tokio::sync::mpsc;
 
 use super::call_off::used_twice;
 
-/// Capacity of the queue that passes the peer IDs of rejected connections to `UsedInvitations`, which checks them for a reused invitation.
+/// Capacity of the queue that passes the peer IDs of rejected P2P connections to `UsedInvitations`. That type checks whether an ID comes
+/// from an invitation to this cluster that an operator has already used.
+///
 /// If the queue is full, the ID is dropped. That is harmless, because the peer is reported again when it reconnects.
 const REFUSED: usize = 16;
 
-/// Watches for connections that use an invitation after its operator has joined. The operator's own node no longer uses the invitation, so
-/// such a connection means that someone else has a copy.
+/// Watches for connections that use the key from an invitation to this cluster after the invited operator has joined. That operator's node
+/// uses its own identity key by then, so such a connection means that someone else has a copy of the invitation.
 pub(super) struct UsedInvitations {
     operators: BTreeMap<PeerId, PeerIndex>,
     refused: mpsc::Receiver<PeerId>,
@@ -34,8 +36,8 @@ impl UsedInvitations {
         UsedInvitations { operators, refused }
     }
 
-    /// Waits until someone connects with an invitation that has already been used. Returns an error message that names the operator for
-    /// whom the invitation was issued.
+    /// Waits until someone connects with an already used invitation to join this cluster. Returns an error message that names the operator
+    /// for whom the invitation was issued.
     pub(super) async fn used_again(&mut self) -> String {
         while let Some(refused) = self.refused.recv().await {
             if let Some(operator) = self.operators.get(&refused) {

@@ -7,10 +7,11 @@ use qbft::PeerIndex;
 use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 
-/// The placeholder peer index for entries about this node itself.
+/// The placeholder peer index in those entries of the key ceremony's write-ahead log that concern this node rather than a peer.
 const NO_PEER: PeerIndex = PeerIndex(u8::MAX);
 
-/// An input to the ceremony, in the form in which the journal stores it.
+/// An input to the key ceremony, such as a peer's message, as stored in the journal: the write-ahead log from which the ceremony resumes
+/// after a restart.
 #[derive(Debug)]
 pub(super) enum JournalEntry {
     Joined(PeerIndex),
@@ -29,7 +30,8 @@ pub(super) enum JournalEntry {
 }
 
 impl JournalEntry {
-    /// Encodes the entry for the journal. Frames are stored exactly as received, so that a replay decodes the same bytes.
+    /// Encodes the entry for the key ceremony's write-ahead log. Peer messages (`Frame`) are stored exactly as received, so that the same
+    /// bytes are decoded when the log is replayed after a restart.
     pub(super) fn encode(&self) -> Entry {
         let entry = |kind: u8, peer: PeerIndex, rest: &[u8]| [&[kind, peer.0][..], rest].concat();
         Zeroizing::new(match self {

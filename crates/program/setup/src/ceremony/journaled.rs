@@ -124,7 +124,8 @@ impl JournaledCeremony {
         self.ceremony.lock().cloned()
     }
 
-    /// Returns true if this operator is leaving the cluster, so it helps to create the new shares but receives none.
+    /// Returns true if this operator is leaving the cluster. It still contributes its old key shares to the resharing, but receives no new
+    /// ones.
     pub(super) fn is_leaving(&self) -> bool {
         self.ceremony.is_leaving()
     }
@@ -145,8 +146,8 @@ impl JournaledCeremony {
         self.ceremony.last_old_epoch()
     }
 
-    /// Returns true if this node has signed the new cluster lock. Another operator may then have finished the ceremony and stored its new
-    /// key shares.
+    /// Returns true if this node has signed the new cluster lock. From then on it must not cancel the key ceremony, because another
+    /// operator may already have finished and stored its new key shares.
     pub(super) fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }

@@ -32,8 +32,11 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether to abort the key ceremony if the old key shares would expire within [`SPARE_EPOCHS`] epochs. Operators need that time to
-    /// move the new keystores to their signers, or to cancel the expiry. True if the ceremony runs inside a running node.
+    /// Whether the operators need advance notice before the old key shares stop signing. Set for a key ceremony that runs inside a running
+    /// node.
+    ///
+    /// If set, the ceremony aborts rather than make the old shares expire within [`SPARE_EPOCHS`] epochs. Operators need that time to move
+    /// the new keystores to their signers, or to cancel the expiry.
     needs_notice: bool,
     /// The running tasks that store the key ceremony's result or send commands to the slashing protection database. A task may return its
     /// outcome as a journal entry, which becomes the ceremony's next input.
@@ -248,7 +251,8 @@ fn store(
     Ok(directory::write_node_with(output_directory, &files, &more)?)
 }
 
-/// Returns the signing history that initializes the node's ledger, or `None` if it is unknown and the operator must import it.
+/// Returns the signing history that initialises the node's slashing protection database, or `None` if it is unknown and the operator must
+/// import it.
 fn signing_history(options: &Options, made: &NewKeys) -> Option<Interchange> {
     let plan = &options.plan;
     let validators = made.lock.validators.iter().map(|validator| validator.group_key);

@@ -139,7 +139,8 @@ async fn health(client: &Client, spec: &Spec) -> Result<Health, String> {
     })
 }
 
-/// Fetches all beacon nodes' chain views simultaneously, so that no block arrives between their responses. Each client has one endpoint.
+/// Fetches each beacon node's head slot and its source and target checkpoints. All are queried simultaneously, so that no block arrives
+/// between their responses. `clients` must have one API client per beacon node.
 async fn views(clients: &[Client], spec: &Spec) -> ChainViews {
     let slot = spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0);
     let committee =

@@ -12,7 +12,7 @@ use store::disk::free_space;
 /// The number of writes used to measure disk latency.
 const WRITES: usize = 20;
 
-/// Probes the machine, including the disk that holds the file `ledger`.
+/// Checks the machine's clock synchronisation and proxy settings, and tests the disk that holds `ledger`, the slashing protection database.
 pub(super) fn probe(ledger: &Path) -> Machine {
     Machine {
         is_clock_synchronised: is_clock_synchronised(),

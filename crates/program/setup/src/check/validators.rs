@@ -1,6 +1,6 @@
 //! Looks up the validators on chain for two checks, and skips the lookup if neither applies:
 //!
-//! - If the node is stopped, counts the validators that are active without it.
+//! - If the node is stopped, counts the cluster's validators that are active on chain, and so have duties that this node is missing.
 //! - If a doppelganger check is pending, tests whether the beacon nodes serve the liveness API that it needs.
 
 use beacon::api::Validator;
@@ -14,8 +14,10 @@ use store::{DataDirectory, ledger_setup, names};
 
 use super::Config;
 
-/// Probes the validators' status and the beacon nodes' liveness API. `clients` has one API client per beacon node. `has_responded` is true
-/// if the Phalanx node responded at its monitoring address.
+/// Probes the validators' status and the beacon nodes' liveness API. `clients` has one API client per beacon node.
+///
+/// If the Phalanx node is stopped, this counts the active validators, to warn that it is missing their duties. `has_responded` is true if
+/// the node responded at its monitoring address, and so is not stopped.
 pub(super) async fn probe(
     config: &Config,
     lock: &Lock,

@@ -37,7 +37,7 @@ struct Saved {
     /// The invited operators, in order. The first has operator index 1, because the cluster's creator is operator 0.
     #[serde(rename = "others")]
     invitees: Vec<InvitedOperator>,
-    /// This node's ENR, addresses and nickname, as sent to the other operators. Set once all have joined.
+    /// This node's ENR, addresses and nickname, as sent to the other operators. Set once all invited operators have joined the new cluster.
     me: Option<Member>,
     /// Whether this operator has confirmed the cluster definition.
     is_accepted: bool,
@@ -56,7 +56,7 @@ struct InvitedOperator {
     /// The invitation's secret, in hex.
     secret: String,
     expires: u32,
-    /// The node that has joined with the invitation.
+    /// The node that has joined the new cluster with this invitation. `None` if the invitation has not been used yet.
     member: Option<Member>,
 }
 
@@ -136,7 +136,8 @@ impl Creator {
         self.saved.stopped.as_deref()
     }
 
-    /// Records that setup was aborted during the key ceremony, and returns the error to show to this operator.
+    /// Records in this node's saved state on disk that the setup of the new cluster was aborted during the key ceremony. Returns the error
+    /// to show to this operator.
     pub fn end(&mut self, why: &str) -> Error {
         self.saved.stopped = Some(why.to_owned());
         self.save().err().unwrap_or_else(|| ended(why, &[]))
@@ -150,7 +151,8 @@ impl Creator {
         saved::remove(&self.path)
     }
 
-    /// The invited operators, by position.
+    /// The invited operators, each with its operator index in the new cluster. The indices start at 1, because the cluster's creator is
+    /// operator 0.
     fn invitees(&self) -> impl Iterator<Item = (PeerIndex, &InvitedOperator)> {
         (1..=u8::MAX).map(PeerIndex).zip(&self.saved.invitees)
     }
@@ -236,7 +238,8 @@ impl Creator {
     }
 }
 
-/// Builds the error that the creator sees when setup was aborted for all operators.
+/// Builds the error shown to the operator who is creating the cluster when setup was aborted for everyone. `uninformed` lists the operators
+/// that this node could not notify.
 fn ended(why: &str, uninformed: &[OperatorName]) -> Error {
     let rest = match uninformed {
         [] => String::new(),

@@ -20,11 +20,15 @@ const PREFIX: &str = "PHALANX1";
 /// Maximum length of a text that is searched for an invitation. An invitation with two addresses has about 200 characters.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
-/// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
+/// The size in bytes of an encoded invitation's fixed fields, which precede the addresses: the inviting node's public key, the operator
+/// index, the expiry, the secret and the hash of the cluster parameters.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// How many characters after the `PHALANX1` prefix are the same in all invitations from one node. Two such invitations differ somewhere in
-/// the next few characters, up to position `DISTINCT_LETTERS`.
+/// Prefix lengths for detecting that a pasted text also contains another operator's invitation. Both are counted after the `PHALANX1`
+/// prefix.
+///
+/// - Two invitations come from the same node if their first `COMMON_LETTERS` characters match.
+/// - They are for different operators if their first `DISTINCT_LETTERS` characters do not.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 
@@ -46,13 +50,15 @@ pub(super) type Secret = [u8; 16];
 /// the cluster lock and the inviting node instead.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
-    /// The public key of the creator's node.
+    /// The public key of the node that issued the invitation. For a new cluster, that is the node that creates it.
     pub creator: NodePublicKey,
-    /// The invitee's operator index.
+    /// The invited operator's index in the new cluster's operator list. An invitation to a running cluster has the marker
+    /// `OF_RUNNING_CLUSTER` instead.
     pub operator: PeerIndex,
     /// When the invitation expires, in Unix seconds.
     pub expires: u32,
-    /// The hash of the cluster parameters.
+    /// The hash of the new cluster's `ClusterParams`, such as its size and threshold. In an invitation to a running cluster, the hash of
+    /// the cluster lock.
     pub params_hash: Root,
     /// The addresses of the creator's node. Each is `host:port` or a multiaddr.
     pub addresses: Vec<String>,
@@ -109,10 +115,10 @@ impl Invitation {
     /// The text with which every encoded invitation to join a cluster begins.
     pub const PREFIX: &str = PREFIX;
 
-    /// Finds the invitation in the contents of a file or other input, regardless of which system's text encoding it has.
+    /// Finds the invitation in the contents of a file or other input, which may be UTF-8, or UTF-16 with a byte order mark.
     ///
     /// # Errors
-    /// The same as [`FromStr`].
+    /// The same as this type's [`FromStr`] implementation.
     pub fn from_bytes(bytes: &[u8]) -> Result<Invitation, InvitationError> {
         if bytes.len() > MAX_MESSAGE_BYTES {
             return Err(InvitationError::TooLong);
@@ -167,13 +173,13 @@ impl Invitation {
         }
     }
 
-    /// Returns the key with which the invited node connects until the operators have agreed on the cluster definition. Using this key
-    /// proves that the node has the invitation.
+    /// Returns the temporary P2P key derived from this invitation. The invited node uses it to connect to the inviting node until the
+    /// operators have agreed on the cluster definition, which proves that it has the invitation.
     pub fn key(&self) -> NodeKey {
         key(&self.creator, self.operator, &self.secret)
     }
 
-    /// Returns true if this is an invitation to join an already running cluster.
+    /// Returns true if this invitation is to an already running cluster, and false if it is to a new cluster that is still being set up.
     pub fn is_to_running_cluster(&self) -> bool {
         self.operator == OF_RUNNING_CLUSTER
     }

@@ -30,10 +30,11 @@ const CREATOR: PeerIndex = PeerIndex(0);
 /// The interval between requests to the creator's node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the creator's node may be unresponsive before the operator is warned.
+/// How long the node that is creating the cluster may be unresponsive before the invited operator is warned.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// How many seconds this node waits beyond the creator's deadline, because the last operator may join at the last moment.
+/// How many seconds this node keeps waiting after the deadline for joining, which the cluster's creator sets. The last operator may join at
+/// the last moment.
 const GRACE: u64 = 5;
 
 /// The setup state of an operator who was invited to a new cluster. What the operator has learned and confirmed is saved on disk, so that
@@ -55,7 +56,8 @@ struct Saved {
     members: Option<Vec<Member>>,
     /// Whether this operator has confirmed the cluster definition. From then on, the node no longer uses the invitation.
     is_accepted: bool,
-    /// This node's rejection of the cluster configuration, if it has not been delivered to the creator's node yet.
+    /// This node's rejection of the proposed cluster configuration, kept until it has been delivered to the node that is creating the
+    /// cluster.
     #[serde(default)]
     #[serde(rename = "refusal")]
     rejection: Option<Rejection>,
@@ -97,7 +99,7 @@ impl Invitee {
         Ok(Some(Invitee { path, key: saved::node_key(directory)?, invitation, saved }))
     }
 
-    /// Creates the state for joining with this invitation, and saves it in `directory`.
+    /// Creates the state for joining the new cluster that `invitation` is for, and saves it in `directory`.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -183,7 +185,8 @@ impl Invitee {
         self.forget().err().unwrap_or_else(ended)
     }
 
-    /// Joins the cluster, and returns once this operator has confirmed the definition. The key ceremony then waits for the others.
+    /// Joins the new cluster, and returns once this operator has confirmed its definition: the cluster parameters and the list of nodes.
+    /// The key ceremony then waits for the other operators.
     ///
     /// # Errors
     /// Fails if the invitation is rejected, if setup was aborted, if it timed out waiting for others, if this node was stopped, or if it
@@ -420,7 +423,7 @@ impl Joining<'_> {
         Request { member, knows_params, declines: false, differs: false }
     }
 
-    /// Retries a request until the creator's node responds.
+    /// Sends `request` to the node that is creating the cluster, and retries until that node responds.
     async fn deliver(&self, request: Request) {
         let request = request.to_bytes();
         while self.host.query(CREATOR, &request).await.is_err() {
@@ -433,8 +436,8 @@ impl Joining<'_> {
         self.invitee.forget().err().unwrap_or_else(|| failed(why))
     }
 
-    /// Fails if the deadline for joining and confirming has passed. A node that has already joined keeps its place in the cluster, so its
-    /// operator can run the command again.
+    /// Fails if the deadline for joining the cluster and confirming its configuration has passed. This failure does not undo an earlier
+    /// join, so the operator can resume by running the command again.
     fn require_time_left(&self) -> Result<(), Error> {
         if unix_now() < self.until + GRACE {
             return Ok(());
@@ -552,7 +555,8 @@ impl Joining<'_> {
         Ok(())
     }
 
-    /// Warns the operator if the creator's node has been unresponsive for a while, and explains the likely cause.
+    /// Warns the invited operator if the node that is creating the cluster has been unresponsive for a while, and explains the likely
+    /// cause.
     fn show_silence(&mut self, why: QueryError, operator: &mut dyn Operator) -> Result<(), Error> {
         if self.last_response.elapsed() < SILENCE {
             return Ok(());

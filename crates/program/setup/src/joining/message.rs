@@ -55,8 +55,8 @@ pub(super) struct Request {
     pub(super) knows_params: bool,
     /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
-    /// Whether the invitee declines because the creator's responses were inconsistent: the cluster parameters or the list of nodes changed
-    /// between responses.
+    /// Whether the invited node declines to join because the node that is creating the cluster sent inconsistent responses: the cluster
+    /// parameters or the list of nodes changed between them.
     #[serde(default)]
     pub(super) differs: bool,
 }

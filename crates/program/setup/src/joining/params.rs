@@ -63,7 +63,7 @@ impl From<&Network> for ChainParams {
 }
 
 impl ClusterParams {
-    /// Parses and validates the parameters that the creator sent.
+    /// Parses and validates a new cluster's parameters, as sent by the node that is creating the cluster.
     ///
     /// # Errors
     /// The text is not in this release's format, or the parameters do not describe a valid cluster.
@@ -172,8 +172,8 @@ impl ClusterParams {
     }
 }
 
-/// The number of five-digit groups in the verification code that operators compare during setup. Each group is derived from `BYTES` bytes
-/// of scrypt output.
+/// The number of five-digit groups in the verification code that operators compare during setup. The code comes from an scrypt hash of the
+/// cluster definition's hash, and each group uses `BYTES` bytes of that output.
 const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;

@@ -8,11 +8,12 @@ use net::{Mapping, is_known_elsewhere, is_public_ip};
 use super::Connection;
 use super::message::Member;
 
-/// Maximum number of addresses that a node announces, because each makes an invitation longer. `MAX_IPV6` limits the IPv6 ones.
+/// Maximum number of addresses that a node announces, because each one lengthens the invitation text that other operators paste to join the
+/// cluster. `MAX_IPV6` limits the IPv6 ones.
 const MAX_ADDRESSES: usize = 6;
 const MAX_IPV6: usize = 2;
 
-/// Builds this node's description for the other operators: its record, addresses and nickname.
+/// Builds this node's description for the other operators: its ENR, addresses and nickname.
 pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     let addresses = addresses(connection, &interfaces());
     let (ip, port) =
@@ -154,7 +155,8 @@ fn passing_addresses(table: &str) -> Vec<IpAddr> {
     table.lines().filter_map(passing).collect()
 }
 
-/// Returns the concrete addresses that the node listens on, with the public one first.
+/// Returns the addresses that the node listens on. A wildcard such as `0.0.0.0` is expanded to the machine's own IP addresses, with public
+/// ones first.
 fn listened(connection: &Connection, interfaces: &[IpAddr]) -> Vec<SocketAddr> {
     let public = if connection.external.is_empty() { connection.public_ip.map(IpAddr::V4) } else { None };
     let of_listener = |socket: &SocketAddr| {
@@ -205,7 +207,8 @@ fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
 }
 
 /// Returns true if the interface only leads to this machine's containers or virtual machines. Other machines use the same address on their
-/// own bridges, and would dial themselves. A bridge that an operator named, such as `br0` or `br-lan`, may be the real uplink.
+/// own bridges, so a peer that dialled it would reach its own machine. A bridge that an operator named, such as `br0` or `br-lan`, may be
+/// the real uplink.
 fn is_local_bridge(name: &str) -> bool {
     let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
     ["docker", "podman", "cni", "flannel", "virbr", "lxcbr", "lxdbr", "incusbr"]

@@ -1,13 +1,13 @@
-//! Lets a new operator join a running cluster. The joining node sends requests to the inviting node, over a side channel of that node's P2P
-//! network (docs/protocol/joining.md).
+//! Lets a new operator join a running cluster with an invitation from an existing operator. The joining node sends requests to the inviting
+//! node over a separate protocol on that node's P2P port (docs/protocol/joining.md).
 //!
 //! There are two requests:
 //!
 //! - `Part` downloads a piece of a document, such as the cluster lock or the fee recipient overrides.
-//! - `Join` carries the joining node's record (ENR). The inviting node then asks the existing operators to approve adding the new one. It
-//!   responds with that suggested change, the signed approvals or rejections so far, and the peers' addresses.
+//! - `Join` carries the joining node's ENR. The inviting node then suggests a cluster change that adds the new operator. It responds with
+//!   this suggestion, the existing operators' signed approvals or rejections so far, and their addresses.
 //!
-//! The joining node trusts the invitation for the cluster lock's hash, and checks everything else against that cluster lock.
+//! The invitation contains the cluster lock's hash. The joining node trusts that hash, and checks everything else against the cluster lock.
 
 mod inviter;
 mod messages;

@@ -11,13 +11,14 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Maximum size of a state file. The parameters for 65,536 validators take half of this.
+/// Maximum size of a file in which cluster setup saves its progress. The configuration of a cluster with 65,536 validators takes half of
+/// this.
 const MAX_BYTES: usize = 32 << 20;
 
 /// The file mode. Only the owner may read the files, because they contain invitations.
 const PRIVATE: u32 = 0o600;
 
-/// Reads a file that an earlier run has written.
+/// Reads the JSON file in which an earlier run of cluster setup saved its progress. Returns `None` if the file does not exist.
 pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
     if !path.try_exists().map_err(|cause| unreadable(path, cause))? {
         return Ok(None);

@@ -143,7 +143,8 @@ pub fn first_outdated<'a>(
     pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
 }
 
-/// Returns a warning if one of `messages` has been superseded by a newer registration that is already in effect.
+/// Returns a warning if a suggested fee recipient or gas limit change is outdated. That is the case if one of its builder registrations
+/// (`messages`) is superseded by a newer one that is already in effect (`present`).
 pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations) -> Option<String> {
     let (message, _) = first_outdated(messages, present)?;
     Some(format!(
@@ -155,10 +156,11 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
 /// Returns a warning if a suggested builder registration in `messages` changes the gas limit and also reverts the fee recipient to an
 /// earlier one. The author may have meant to change only the gas limit.
 ///
-/// A validator's current fee recipient is the one in `paid_instead`, if any, and otherwise the one in its current registration in
-/// `present`. Earlier fee recipients come from `lock` and from `paid`, the node's record of recently used addresses.
+/// The current fee recipient is taken from `paid_instead` if the validator is listed there, and otherwise from its registration in
+/// `present`. Earlier ones come from `lock` and from `paid`, the node's record of recently used addresses.
 ///
-/// The check does not rely on the change's own claim to affect only the gas limit. That claim is unsigned, and earlier releases omit it.
+/// A suggested change can be labelled as affecting only the gas limit. The check ignores that label, because it is unsigned and earlier
+/// releases omit it.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

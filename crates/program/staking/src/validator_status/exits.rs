@@ -16,7 +16,7 @@ use super::top_ups::{PAID_BACK, queued_top_ups};
 /// The tail of the exit queue: its last epoch, and the churn that is left in that epoch.
 struct Queue {
     epoch: Epoch,
-    /// The remaining exit churn in `epoch`, in Gwei.
+    /// How much more stake, in Gwei, can exit in the queue's last epoch (`self.epoch`) before the churn limit is reached.
     room: u64,
     per_epoch: u64,
 }
@@ -56,7 +56,8 @@ pub(super) fn of_age(facts: &Facts, validator: &Validator) -> Option<Epoch> {
     Some(after(validator.activation_epoch?, facts.rules.spec.shard_committee_period))
 }
 
-/// The epoch from which partial withdrawals of these amounts are paid, if they are requested now.
+/// Estimates the epoch in which the last of these partial withdrawals becomes withdrawable, if all are requested now. `amounts` are in
+/// Gwei. Returns `None` if there are no amounts, or if the state of the exit queue is unknown.
 pub(super) fn withdrawn_from(facts: &Facts, amounts: impl IntoIterator<Item = u64>) -> Option<Epoch> {
     let mut queue = Queue::of(facts)?;
     let earliest = facts.rules.in_effect(facts.epoch());
@@ -123,7 +124,8 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     lines
 }
 
-/// Returns a warning if a consolidation of other validators into `target` is pending.
+/// Returns a warning if other validators are waiting to be consolidated into `target`, because exiting `target` would withdraw their stake
+/// too.
 fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
     let sources = facts.consolidations.iter().flatten().filter(|(_, into)| **into == target.index);
     let sources: Vec<_> = sources.map(|(source, _)| *source).collect();

@@ -25,7 +25,8 @@ pub struct Facts {
     pub validators: BTreeMap<GroupKey, Validator>,
     /// Messages that explain why some data could not be read.
     pub problems: Vec<String>,
-    /// Whether the beacon node's head was old or unverified at the last check.
+    /// Whether the beacon node's head, when last fetched, was too old to show the latest deposits or was optimistic (not yet verified by
+    /// the execution client).
     pub is_stale: bool,
     pub(super) rules: Rules,
     /// The approximate number of active validators on the chain.
@@ -33,8 +34,8 @@ pub struct Facts {
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
-    /// The total Gwei in the deposit queue for each validator in the `validators` field. Unlike `deposits`, this also covers validators
-    /// outside the cluster lock, such as the source of a consolidation. `None` until the queue has been read.
+    /// The total Gwei in the deposit queue for each validator in `self.validators`. That can include validators outside this cluster, such
+    /// as the source of a consolidation, which `self.deposits` omits. `None` until the queue has been read.
     pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
     /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
@@ -49,13 +50,13 @@ pub struct Facts {
 /// signature.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paid {
-    /// The validator's balance in Gwei when the chain's deposit queue was read. The growth since then shows which of the queued deposits
-    /// have been credited, without reading the queue again.
+    /// The validator's balance in Gwei when the chain's deposit queue was read. Comparing it with a later balance shows which deposits have
+    /// been credited since, so the queue need not be read again.
     pub(super) balance: u64,
     /// The withdrawal credentials from the validator's first valid queued deposit. `None` if the validator is already on chain, or has no
     /// such deposit.
     pub(super) credentials: Option<Hash32>,
-    /// Each deposit's amount, with the first epoch in which the balance is expected to include it.
+    /// The validator's queued deposits, each as its amount in Gwei and the first epoch in which the balance is expected to include it.
     pub(super) amounts: Vec<(u64, Epoch)>,
 }
 
@@ -148,8 +149,8 @@ impl Facts {
         !self.is_stale
     }
 
-    /// Reads the data that every waiting time estimate needs: the chain's spec constants, whether the chain is finalizing, and the number
-    /// of active validators.
+    /// Reads the data needed to estimate how long deposits, exits and withdrawals wait in the chain's queues: the spec constants, whether
+    /// the chain is finalizing, and the number of active validators.
     pub async fn read_pace(&mut self, client: &Client) {
         let epoch = self.epoch();
         let slot = self.slot();
@@ -277,7 +278,8 @@ impl Facts {
         self.sync_members = Some(present.chain(coming).collect());
     }
 
-    /// Reads the pending deposits for validators that are already on chain. The chain does not check their signatures.
+    /// Reads the pending top-ups: deposits for validators that are already on chain. All of them count, because the chain checks a
+    /// deposit's signature only for a new validator.
     pub(super) async fn read_top_ups(&mut self, client: &Client) {
         if let Some(queue) = self.noted(client.pending_deposits().await) {
             self.take_top_ups(&queue);

@@ -34,7 +34,8 @@ impl ChainView {
         facts
     }
 
-    /// Fetches the facts needed for an exit forecast.
+    /// Fetches the beacon chain data, such as the exit queue, needed to estimate when validators would exit and when their stake would be
+    /// paid out.
     pub async fn facts_for_exits(&self) -> Facts {
         let mut facts = self.facts();
         facts.read_for_exits(&self.client).await;

@@ -29,7 +29,7 @@ use crate::contracts::DEPOSIT_CONTRACT;
 pub enum Named {
     /// A validator identified by its public key.
     Key(GroupKey),
-    /// By its index on the chain.
+    /// A validator identified by its index on the beacon chain.
     Index(ValidatorIndex),
 }
 
@@ -62,14 +62,16 @@ pub enum Action {
 pub struct Request {
     /// The operation to perform on each of `validators`, such as a top-up or a withdrawal.
     pub action: Action,
-    /// The validators that `action` applies to. They must belong to the cluster, except in a consolidation. There they are the sources, and
-    /// the target is given in `Action::Consolidate`.
+    /// The validators that `action` applies to. They must belong to the cluster, unless `action` is a consolidation. In that case, these
+    /// are the source validators and may be outside the cluster. The target is given in `Action::Consolidate`.
     pub validators: Vec<Named>,
-    /// The value of `--stake-goes-to`, with which the user confirms the withdrawal address of the validator that is topped up or is the
-    /// target of a consolidation. It is required in two cases:
+    /// The value of `--stake-goes-to`. A top-up or a consolidation moves ETH into a target validator. With this flag, the user confirms
+    /// that validator's withdrawal address, where the ETH will end up.
     ///
-    /// - That address differs from the validator's withdrawal address in the cluster lock.
-    /// - In a consolidation, that address differs from a source validator's withdrawal address.
+    /// It is required if the target's withdrawal address differs from either of these:
+    ///
+    /// - the one that the cluster lock lists for the target;
+    /// - in a consolidation, that of any source validator.
     pub stake_goes_to: Option<Address>,
 }
 
@@ -81,11 +83,13 @@ pub struct Checked {
     pub chain_id: u64,
     /// The unsigned transactions that carry out the checked request, such as a top-up or a withdrawal, one per validator.
     pub transactions: Vec<Transaction>,
-    /// The consequences of the transactions, as one note per line.
+    /// Notes that tell the user what sending `transactions` will do, such as that a consolidation cannot be undone. Each is shown on its
+    /// own line.
     pub notes: Vec<String>,
 }
 
-/// A validator with a withdrawal address.
+/// A validator whose withdrawal credentials contain an execution address. The holder of that address owns the stake, and can request
+/// withdrawals and consolidations.
 #[derive(Clone, Copy)]
 struct Owned<'a> {
     key: GroupKey,

@@ -10,7 +10,8 @@ const DEPOSIT_SELECTOR: [u8; 4] = [0x22, 0x89, 0x51, 0x18];
 
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
-/// The highest request fee that is ever offered: 0.001 ETH, in Wei. The fee is 1 Wei unless many requests are queued.
+/// The highest fee that is ever offered for a withdrawal request (EIP-7002) or a consolidation request (EIP-7251): 0.001 ETH, in Wei. The
+/// contracts charge 1 Wei unless many requests are queued.
 const MAX_FEE: u128 = 1_000_000 * WEI_PER_GWEI;
 
 /// An unsigned transaction for the wallet of a validator's owner to send.
@@ -18,7 +19,8 @@ const MAX_FEE: u128 = 1_000_000 * WEI_PER_GWEI;
 pub struct Transaction {
     /// The validator whose stake the transaction affects.
     pub validator: GroupKey,
-    /// The only sender whose request the chain honours, or `None` if anyone may send it.
+    /// The address that must send this transaction, because the beacon chain ignores a withdrawal or consolidation request from any other.
+    /// `None` if anyone may send it.
     pub from: Option<Address>,
     /// The address of the contract to call.
     pub to: Address,

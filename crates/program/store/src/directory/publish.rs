@@ -25,14 +25,16 @@ enum DraftPlace {
     Inside,
 }
 
-/// What to do with a temporary draft directory that a killed process left behind.
+/// What to do if a killed process left behind a *draft*: the temporary directory in which files are written before they are moved into
+/// place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Leftover {
     /// Fail with an error. The temporary directory that the killed process left behind may hold the only copy of some keys, so the operator
     /// must inspect it.
     Refuse,
-    /// Clear and reuse the temporary directory in which an interrupted run was staging its files. Use this only when writing the same keys
-    /// again, because that directory might hold their only copy on disk.
+    /// Delete the contents of the temporary directory that an interrupted run left behind, and reuse it.
+    ///
+    /// That directory may hold the only copy on disk of some keys. So use this only if the caller is about to write those same keys again.
     Replace,
 }
 

@@ -51,8 +51,8 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns each validator's current and previous fee recipients, to store in the node's new data directory after a cluster change. The
 /// current ones come from `in_effect`, and the previous ones from the old directory's file at `path`.
 ///
-/// A node accepts a previous fee recipient for two epochs after it is replaced. Without this history, the node could not tell that the
-/// address in the cluster lock was replaced long ago, and would accept it for two more epochs.
+/// After a fee recipient changes, the node still accepts blocks that pay the old address for two epochs. Without this history, an old
+/// change would look new, and the node would accept the address in the cluster lock for another two epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

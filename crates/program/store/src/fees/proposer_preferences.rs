@@ -24,7 +24,8 @@ struct Entry {
     preferences: SignedProposerPreferences,
 }
 
-/// The cluster's published proposer preferences. Clones share one state. The default value has no file and no validators.
+/// The proposer preferences that the cluster has published: Gloas messages that announce a proposer's fee recipient and gas limit. Clones
+/// share one state. `Default` gives an empty store that is kept only in memory.
 #[derive(Clone, Default)]
 pub struct PreferenceStore(Arc<Shared>);
 
@@ -32,16 +33,18 @@ pub struct PreferenceStore(Arc<Shared>);
 struct Shared {
     preferred: Mutex<Preferred>,
     schedule: Mutex<GasLimitSchedule>,
-    /// The path of the file, or `None` if the preferences are kept only in memory. The mutex is held while the file is written.
+    /// The path of the file that stores the published proposer preferences, or `None` if they are kept only in memory. The mutex is held
+    /// while the file is written.
     file: Mutex<Option<PathBuf>>,
-    /// The gas limits of the lock's registrations.
+    /// Each validator's gas limit, according to its builder registration in the cluster lock.
     in_lock: BTreeMap<GroupKey, u64>,
     /// The gas limit that the cluster lock's builder registrations got by default, or `None` if the operators chose one. The network's gas
     /// limit schedule overrides a registered limit that equals this value or `DEFAULT_GAS_LIMIT`.
     lock_default_gas_limit: Option<u64>,
 }
 
-/// A validator's registered gas limit, and the gas limit that its Gloas proposer preferences should request.
+/// The gas limit in a validator's builder registration, and the one that its Gloas proposer preferences should request. They can differ,
+/// for example if the validator follows the network's gas limit schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GasLimits {
     /// The gas limit in the validator's registration.

@@ -50,7 +50,7 @@ type Verdict = Result<VerifiedRegistrations, cluster::Error>;
 pub struct Registrations {
     lock_file: PathBuf,
     verdict: Shared<BoxFuture<'static, Verdict>>,
-    /// Newer, verified registrations that replace those in the lock.
+    /// Newer, verified builder registrations that replace those in the cluster lock file.
     changed: Arc<Mutex<BTreeMap<GroupKey, SignedValidatorRegistration>>>,
     has_unstored_changes: Arc<AtomicBool>,
 }
@@ -122,13 +122,13 @@ impl Registrations {
         self.changed.lock().clone()
     }
 
-    /// Returns the validator's newer registration, if one has replaced the registration in the lock.
+    /// Returns the validator's newer builder registration, or `None` if the original one in the cluster lock still applies.
     pub fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
         self.changed.lock().get(key).copied()
     }
 
-    /// Waits until the registrations in the cluster lock are verified. Returns `None` if one of them is invalid. Otherwise, returns the
-    /// registrations that currently apply.
+    /// Waits until the builder registrations in the cluster lock are verified. Returns `None` if one of them is invalid. Otherwise, returns
+    /// each validator's registration: the one in the cluster lock, or a newer one that has replaced it.
     pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
         let verified = self.verdict.clone().await.ok()?;
         let mut all = verified.to_vec();
@@ -139,10 +139,11 @@ impl Registrations {
         Some(all)
     }
 
-    /// Fails if the background verification has found an invalid registration. Does not wait for the verification.
+    /// Checks the result of verifying the cluster lock's builder registrations, which `Membership::registrations` starts in the background.
+    /// Does not wait, and succeeds if the verification is still running.
     ///
     /// # Errors
-    /// The cluster lock is invalid, as in [`Membership::load`].
+    /// A registration is invalid. This is reported as an invalid cluster lock, as in [`Membership::load`].
     pub fn require_valid(&self) -> Result<(), Error> {
         match self.verdict.peek() {
             Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error.explain())),
@@ -156,10 +157,10 @@ fn check(lock: &Lock) -> Result<(), cluster::Error> {
 }
 
 impl Membership {
-    /// Verifies the lock's builder registrations now. Does nothing if the lock is already marked as verified, or if the operator skips the
-    /// checks.
+    /// Verifies the cluster lock's builder registrations now, instead of in the background. Does nothing if a marker file records an
+    /// earlier verification of this lock, or if the operator has turned verification off.
     ///
-    /// This call does not mark the lock as verified.
+    /// This call does not write that marker file.
     ///
     /// # Errors
     /// Those of [`Registrations::require_valid`].
@@ -172,8 +173,8 @@ impl Membership {
         check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error.explain()))
     }
 
-    /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid
-    /// registration cancels `shutdown`, which shuts the node down.
+    /// Returns the validators' builder registrations from the cluster lock. If they are not verified yet, starts to verify them in the
+    /// background. An invalid registration cancels `shutdown`, which shuts the node down.
     pub fn registrations(&self, shutdown: &CancellationToken) -> Registrations {
         // `marker_to_write` is `Some` only if the registrations still have to be verified.
         if let Some(marker_to_write) = self.marker_to_write.clone() {

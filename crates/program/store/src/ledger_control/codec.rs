@@ -24,7 +24,7 @@ const MAX_REPLY_BYTES: u64 = 4 << 20;
 /// The prefix of the error that a node returns for a request it cannot parse. It is the same in every release.
 pub(super) const UNREADABLE: &str = "the request cannot be read";
 
-/// The timeout for reading a request or writing a message.
+/// The timeout for the node to read a request from its control socket, and for either side to write a request or reply.
 const LINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a reply may take: the disk may be slow, and other clients may be served first.
@@ -42,8 +42,8 @@ pub(super) struct Request {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Query {
-    /// Reads the signing histories of a range of validators (one page) from the slashing protection database. `Request::lock_hash` is
-    /// ignored, because the client might not know the node's cluster lock.
+    /// Reads the signing histories of a range of validators (one page) from the slashing protection database. Unlike for other queries, the
+    /// node does not check the enclosing `Request::lock_hash`, because the requesting process might not know the node's cluster lock.
     Read(PageRequest),
     /// A key ceremony's command to read, set or clear the expiry of the node's key shares. The expiry is the last epoch in which they may
     /// sign, and keeps them from signing at the same time as the new shares that replace them.
@@ -53,8 +53,8 @@ pub(super) enum Query {
 
 /// The reply to [`Query::Read`]: one page of signing histories from the slashing protection database, or an error message.
 ///
-/// An earlier release does not know that query, and responds with [`Reply::Refused`]. [`PageReply::Refused`] has the same JSON encoding, so
-/// that response parses as this type too.
+/// A node that still runs an earlier Phalanx release does not know that query, and responds with [`Reply::Refused`]. [`PageReply::Refused`]
+/// has the same JSON encoding, so the client can parse that error as a `PageReply`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {

@@ -12,16 +12,16 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// The contents of a ledger, as returned by [`read`]. They include all signatures from before that call. Signatures made during the call
-/// may be missing.
+/// The contents of a slashing protection database (the ledger), as returned by [`read`]. They cover everything signed before that call.
+/// Anything signed during the call may be missing.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the cluster lock that the ledger was last used with.
     pub lock_hash: Root,
     /// The histories of all validators in the ledger, in ascending order of their keys.
     pub history: Interchange,
-    /// The last epoch of the key shares, if the ledger has stored one. After that epoch, new shares take over, and the ledger refuses
-    /// blocks and attestations.
+    /// The last epoch in which the node's key shares may sign, if a key ceremony is replacing them. After that epoch, the new shares take
+    /// over, and this slashing protection database refuses blocks and attestations.
     pub handover: Option<Handover>,
     /// Whether the contents came from a running node, which continues to sign.
     pub is_node_running: bool,

@@ -84,7 +84,8 @@ fn listen(path: &Path) -> io::Result<UnixListener> {
     socket.listen(BACKLOG)
 }
 
-/// Reads one request from a connection and replies to it.
+/// Serves one request on a control socket connection. The request either reads signing histories from the slashing protection database, or
+/// is a key ceremony's command about the expiry of the node's key shares.
 async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
@@ -151,10 +152,11 @@ async fn execute_command(
     reply
 }
 
-/// Rejects `command`, which must come from another process, while this node is running a key ceremony.
+/// Rejects another process's `command` to the slashing DB while this node is running its own key ceremony. Returns `None` if the command
+/// may proceed. The read-only `Command::Unchanged` always may.
 ///
-/// A ceremony stores in the slashing protection database the last epoch in which the old key shares may sign. The database does not record
-/// who stored it. So a second ceremony could remove the first one's epoch, or mistake that epoch for its own.
+/// A key ceremony stores in the slashing DB the last epoch in which the old key shares may sign. The DB does not record who stored it, so a
+/// second ceremony could remove that epoch or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     // `Command::Unchanged` only checks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {

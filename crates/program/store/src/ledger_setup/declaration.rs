@@ -18,7 +18,7 @@ use crate::{DataDirectory, Error, directory, names};
 pub(super) struct Declaration {
     /// The path of the signing history file.
     pub(super) path: PathBuf,
-    /// The signing history of the cluster's validators, as read from the file.
+    /// The signing history of the cluster's validators, as read from the EIP-3076 file at `self.path`.
     pub(super) history: Interchange,
     /// Why this EIP-3076 file cannot be renamed to mark it as imported, or `None` if it can.
     ///
@@ -39,7 +39,7 @@ impl Declaration {
 }
 
 /// Returns the paths at which an EIP-3076 signing history may be waiting for the node to import it: first next to the cluster lock, then
-/// next to the ledger.
+/// next to the slashing protection database.
 pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     let mut places = vec![data.path(names::SIGNING_HISTORY)];
     if data.ledger().parent() != data.lock().parent() {
@@ -72,7 +72,7 @@ pub(super) fn read_all(data: &DataDirectory, owner: &Owner) -> Result<Vec<Declar
     find(data)?.into_iter().map(declaration).collect()
 }
 
-/// Reads a file with a signing history, and checks that it can be imported into the owner's ledger.
+/// Reads an EIP-3076 signing history file, and checks that it can be imported for the network and validators that `owner` describes.
 fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     let mut declared = read_history(path)?;
     // An empty history means that none of the owner's validators has ever signed. So there are no records to check.
@@ -135,8 +135,9 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     }
 }
 
-/// Checks that the file can be renamed to mark it as imported. The directory must be writable, and the file must not be a mount point. The
-/// rename happens after the ledger is created, so this check finds the problem in advance.
+/// Checks that the signing history file at `path` can be renamed, which marks it as imported into the slashing protection database. The
+/// directory must be writable, and the file must not be a mount point. The rename happens only after the database is created, so this check
+/// finds the problem in advance.
 pub(super) fn require_markable(path: &Path) -> io::Result<()> {
     let trial = with_suffix(path, ".trial");
     // A failed removal is ignored, because it only leaves an unused file behind.

@@ -2,8 +2,8 @@
 //! and written only if a node's first start needs that check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with those keys. So at its
-//! first start, the node watches for such attestations. A restart resumes an unfinished check but never begins a new one, which would
-//! mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. If the node restarts during the check, the marker makes it resume. Later starts run
+//! no new check, because it would mistake the cluster's own attestations for another client's.
 //!
 //! **Migration from Charon.** Charon, Obol's distributed validator client, keeps no slashing protection database. So a new database lacks
 //! what Charon has signed. While this marker exists, the node:
@@ -54,8 +54,8 @@ pub fn needs_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     Ok(is_first_start && may_sign_elsewhere)
 }
 
-/// Whether this node still has to run the doppelganger check of its first start. This applies only if the cluster was made by splitting
-/// existing keys.
+/// Whether this node has never started, and its key shares were split from existing validator keys. Its first start must then run a
+/// doppelganger check, because another client may still use those keys.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -64,16 +64,14 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Schedules a doppelganger check for the node's first start, because an imported history may come from a client that is still running.
-/// Returns whether the marker file for the check was written.
-///
-/// Call this before importing a history. `last_target` is the history's highest target epoch.
+/// Schedules a doppelganger check for the node's first start, because an imported signing history may come from a client that is still
+/// running. Call this before the import. Returns whether the marker file for the check was written.
 ///
 /// Does nothing in two cases:
 ///
 /// - A node has already run in this directory.
-/// - The key shares come from a resharing. The old shares keep signing until the key rotation, and the check would mistake them for a
-///   doppelganger.
+/// - The node's key shares replace older shares of the same validators, which may still be signing. The check would mistake those for a
+///   doppelganger. This is assumed, for example, if `last_target`, the history's highest attestation target epoch, is after `now`.
 ///
 /// # Errors
 /// The directory or a signing history file cannot be read, or the marker cannot be written.
@@ -96,10 +94,11 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the key shares that a resharing replaced might still sign, because their last epoch has not ended.
+/// Whether the old key shares from before a resharing might still sign in the current epoch, `now`.
 ///
-/// A resharing records that epoch in an EIP-3076 file for the node to import, as the target of the latest attestation. So this returns true
-/// if a file that awaits import has a target epoch of `now` or later. If `now` is `None`, any attestation counts.
+/// A resharing writes an EIP-3076 file for the node to import, with an attestation whose target is the old shares' last epoch. So this
+/// returns true if any file that awaits import has a target of `now` or later. If the current epoch is unknown (`None`), any attestation in
+/// such a file gives true.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };
@@ -142,12 +141,12 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
     history.last_target(include_every_validator)
 }
 
-/// Each of these files shows that Phalanx has run in a directory. The slashing protection database shows that too, but its path is
-/// configurable, so it is checked separately.
+/// Files which show that Phalanx has run in a data directory, so that the node may already have signed. The slashing protection database
+/// shows that too, but its path is configurable, so it is checked separately.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
-/// Looks for a file left by an earlier use of Phalanx in this directory. If such a file exists, an earlier ledger might have been lost, so
-/// the caller must not create an empty ledger.
+/// Looks for a file left by an earlier use of Phalanx in the data directory. If one exists, an earlier slashing protection database might
+/// have been lost, so the caller must not create an empty one.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -156,7 +155,8 @@ pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> 
     first_existing(traces_of_a_node(data).into_iter().chain(history_files))
 }
 
-/// Returns the paths that would show that a node has run here: the ledger and its related files. They need not exist.
+/// Returns the paths to check for signs that a node has run in the data directory: the slashing protection database and related files. Does
+/// not check whether they exist.
 fn traces_of_a_node(data: &DataDirectory) -> Vec<PathBuf> {
     let history_files = declaration::places(data);
     // A history file gets this suffix once a ledger has imported it.
@@ -180,9 +180,10 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a data directory for a migration from Charon, Obol's distributed validator client, which has no signing history to import.
-/// Writes an empty history, from which the node creates its slashing protection database at the next start. Also writes a marker file,
-/// which records that this database lacks what Charon has signed.
+/// Prepares a data directory for a migration from Charon, Obol's distributed validator client. Charon keeps no signing history, so this
+/// writes an empty one, from which the node creates its slashing protection database at the next start.
+///
+/// Also writes a marker file, which makes the node sign only after the last epoch and slot that Charon could have signed.
 ///
 /// # Errors
 /// The files cannot be written.

@@ -88,15 +88,16 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
     String::from_utf8(note).ok()?.trim().parse().ok().map(Epoch)
 }
 
-/// Deletes the key cache of expired key shares. The cache is useless without their keystores, so a failure is only logged and does not stop
-/// the switch to the new cluster lock.
+/// Deletes the cached keystore decryption keys for the old key shares, which may no longer sign. The cache is useless without their
+/// keystores, so a failure is only logged and does not stop the switch to the new cluster lock.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
         tracing::warn!(target: LOG_TARGET, topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
     }
 }
 
-/// Moves the keystores of the given key shares into the previous cluster lock's archive. It is safe to repeat the call after a crash at any
+/// Moves the keystores of `shares` into `archive`, the directory that keeps the files of the replaced cluster lock. Also records
+/// `last_epoch` there, if given: the last epoch in which these key shares may sign. It is safe to repeat the call after a crash at any
 /// point.
 pub(super) fn archive_keystores(
     index: &KeystoreIndex,

@@ -153,13 +153,12 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Deletes the partially signed exits that must not carry over to the new cluster lock.
+    /// Deletes the partially signed exits that must not carry over to the new cluster lock. Before the switch, the node signed each pending
+    /// exit again with its new key shares. Such a signature is deleted in either of these cases:
     ///
-    /// The node has already signed each incomplete exit again with its new key shares. That new signature is deleted if the exit has been
-    /// cancelled since.
-    ///
-    /// If the new lock lowers the threshold, `keep_exits` is false and all new signatures are deleted. Otherwise fewer operators could
-    /// complete an exit than were required when this operator signed it.
+    /// - The exit has been cancelled since.
+    /// - `keep_exits` is false, because the new lock lowers the threshold. Keeping the signature would let fewer operators complete the
+    ///   exit than were required when this operator signed it.
     fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {
@@ -212,11 +211,12 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Updates the remaining files in the data directory for the new cluster lock:
+    /// Updates the data directory's files for the new cluster lock, except those that other steps of the switch replace, such as the
+    /// keystores:
     ///
     /// - Re-indexes the record of each peer's highest signed epochs and slots, because the new lock may list the operators in a different
     ///   order.
-    /// - Moves in the files that were staged with the new lock, such as the peer addresses.
+    /// - Moves in the files that were waiting with the new lock in `.phalanx.next`, such as the peer addresses.
     /// - Deletes the files that only applied to the old lock.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
@@ -236,8 +236,9 @@ impl Switching<'_> {
     }
 }
 
-/// Moves the keystores of these shares from the directory `from` into `to`. Each is renamed to `keystore-N.json`, with the lowest free N.
-/// Keystores that are already in `to` are skipped. Fails if a keystore is missing afterwards. Returns the new index of `to`.
+/// Moves the keystores of these key shares from the directory `from` into `to`. Each is renamed to `keystore-N.json`, with the lowest free
+/// N. Keystores that are already in `to` are skipped. Fails if a keystore is missing afterwards. Returns a listing of the keystores that
+/// `to` now holds.
 fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<KeystoreIndex, Error> {
     let not_yet_moved = KeystoreIndex::read(to)?.missing(shares);
     let has_work = !not_yet_moved.is_empty() && from.exists();

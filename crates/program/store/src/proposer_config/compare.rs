@@ -11,8 +11,8 @@ use url::Url;
 
 use super::{Existing, Problem, Settings, ValidatorSettings};
 
-/// The fields of a proposer config file that are compared. All are optional, and unknown fields are ignored because Charon's releases add
-/// their own.
+/// The fields of an existing `proposer-config.json` that are compared with the cluster's settings. All are optional, and unknown fields are
+/// ignored because Charon's releases add their own.
 #[derive(Deserialize)]
 struct Document {
     proposer_config: Option<BTreeMap<String, Entry>>,
@@ -55,8 +55,8 @@ impl TryFrom<serde_json::Value> for Number {
 /// One setting in which an existing `proposer-config.json` differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// Advice for the operator on how to make the cluster, or this node, use the value from `proposer-config.json`, such as which command
-    /// to run. `None` if the file has no usable value.
+    /// Advice for the operator if the value in `proposer-config.json` is the intended one: how to change the cluster's or this node's
+    /// setting to match, such as which command to run. `None` if the file has no usable value.
     adopt: Option<String>,
 }
 
@@ -64,8 +64,8 @@ impl Settings {
     /// Checks a `proposer-config.json` that Phalanx did not write, or that was edited, against the cluster's fee recipients, gas limits and
     /// builders. Returns a problem that lists the differences, if any.
     ///
-    /// `has_client` says whether the node uses an external validator client. If so, an unreadable file is a problem too. The settings are
-    /// compared either way, because after a migration from Charon the file may be the only record of a fee recipient change.
+    /// An unreadable file is a problem only if the node uses an external validator client (`has_client`). Differences are always reported,
+    /// even if no client reads the file. An operator who used to run Charon may have changed a fee recipient there and nowhere else.
     pub fn problem_with(&self, existing: &Existing, path: &Path, has_client: bool) -> Option<Problem> {
         let path = path.display();
         let delete = if has_client {

@@ -41,8 +41,8 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// Returns the minimum delay before the next attempt, or `None` to give up. `rejections` counts how often this message has been
-    /// rejected.
+    /// Returns how long to wait at least before sending the alert message again, or `None` to give up. `rejections` is the number of times
+    /// that the receiver has rejected this message, and is incremented if this failure is a rejection.
     fn retry(&self, rejections: &mut u32) -> Option<Duration> {
         *rejections += u32::from(self.is_rejection);
         if *rejections <= RETRIES_AFTER_REJECTION { self.retry_after } else { None }
@@ -86,7 +86,10 @@ impl Outbox {
         });
     }
 
-    /// Delivers queued messages to the receiver, and never returns. Raises `delivered` to the sequence number of each delivered message.
+    /// Sends the queued alert messages to the notification service `to`, and never returns. `sender` identifies this node and its cluster
+    /// in each message.
+    ///
+    /// Each queued message has a sequence number, and `delivered` is updated to the highest one that has been delivered.
     pub(super) async fn deliver(self: Arc<Self>, to: Receiver, sender: String, delivered: Arc<AtomicU64>) {
         let mut backoff = Backoff::new(BETWEEN_REQUESTS, MAX_BACKOFF);
         let mut latest = 0;

@@ -3,13 +3,14 @@
 use diagnosis::status::Level;
 use serde::Serialize;
 
-/// The maximum number of alerts in a message. This bounds the backlog for an unreachable receiver.
+/// The maximum number of alerts in a message. Undelivered messages are merged into one, so this also bounds the backlog for an unreachable
+/// receiver.
 const MOST_ALERTS: usize = 32;
 
 /// The number of alerts that a message's text shows in full. The rest are only counted.
 const SPELLED_OUT: usize = 6;
 
-/// The length, in characters, to which untrusted text is truncated.
+/// The length, in characters, to which text chosen by a peer is truncated before it is included in an alert.
 const FOREIGN_CHARACTERS: usize = 160;
 
 /// One notification for the operator: a problem that started or ended, or a one-off event.
@@ -43,7 +44,8 @@ pub(super) struct Message {
     pub(super) alerts: Vec<Alert>,
     /// The number of alerts that were dropped because the message was full.
     left_out: usize,
-    /// A summary of how many more node failures the cluster can tolerate. `None` while the node waits for its beacon node.
+    /// A summary of how many more node failures the cluster can tolerate. `None` in a test message, and while the node is still starting,
+    /// for example while it waits for its beacon node.
     pub(super) margin: Option<String>,
 }
 

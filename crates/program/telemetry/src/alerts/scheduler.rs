@@ -18,7 +18,8 @@ use super::situation::{Concern, Situation, new_stage};
 /// seconds. After a shorter gap, the timer continues from where it stopped, so a node in a crash loop still triggers an alert.
 const FORGOTTEN_AFTER_S: u64 = 60;
 
-/// How many seconds a problem must be gone before it is reported as resolved, indexed by its number of relapses.
+/// How many seconds a problem must be gone before it is reported as resolved. The index is the number of times that the problem has come
+/// back soon after being resolved (see `RELAPSE_S`), capped at the last entry.
 const CALM_S: [u64; 4] = [10, 300, 1_800, 3_600];
 
 /// A problem that recurs within this many seconds after it was resolved counts as a relapse. After a relapse, it must be gone for longer
@@ -31,8 +32,8 @@ const GATHER_S: u64 = 3;
 /// Events older than this many seconds are not reported.
 const STALE_S: u64 = 3_600;
 
-/// The rate limiter's burst size, in messages. Events and minor problems may use only part of it, so that they cannot crowd out severe
-/// alerts.
+/// The number of alert messages that the rate limiter allows in a burst. One-off events and minor problems may use only part of it
+/// (`EVENT_BURST` and `MINOR_PROBLEM_BURST`), so that they cannot crowd out severe alerts.
 const BURST: u64 = 20;
 const MINOR_PROBLEM_BURST: u64 = 15;
 const EVENT_BURST: u64 = 8;
@@ -46,7 +47,8 @@ const REFILL_S: u64 = 480;
 pub(super) struct Memory {
     /// When alerts were first enabled, in Unix seconds. Earlier events are not reported.
     since: u64,
-    /// The node names, in lock order. Alert keys refer to nodes by their position in this list.
+    /// The names of the cluster's nodes, in the order in which the cluster lock lists their operators. An alert's identifier (`Alert::key`)
+    /// refers to a node by its position in this list.
     nodes: Vec<String>,
     #[serde(rename = "troubles")]
     problems: BTreeMap<String, SentAlert>,
@@ -63,7 +65,8 @@ struct SentAlert {
     began: u64,
     level: Level,
     ending: String,
-    /// All causes that have been reported since the problem started.
+    /// The names of all causes that have been reported so far for this alert's problem. A cause that is not in this set triggers the alert
+    /// again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
     /// True if this alert is about a peer that, at some point while the alert was open, was online but could not sign. The alert is then
@@ -76,7 +79,8 @@ struct SentAlert {
 /// has recurred. It is kept only in memory.
 #[derive(Debug, Default)]
 struct Course {
-    /// How long the tracked problem has been present, counted in one-second scheduler steps.
+    /// How long the condition that can trigger the alert, such as an offline peer, has been present. Counted in scheduler steps of one
+    /// second.
     steps: u64,
     last_seen: u64,
     /// The last time, in Unix seconds, at which the alert's condition was present or could not be ruled out.
@@ -90,7 +94,7 @@ struct Course {
 pub(super) struct AlertScheduler {
     memory: Memory,
     courses: BTreeMap<String, Course>,
-    /// The time since which unsent alerts have been waiting.
+    /// Since when unsent alerts have been waiting, in Unix seconds. `None` if none is waiting.
     due_since: Option<u64>,
     /// When the rate limiter's token bucket will be full again, in Unix seconds.
     refilled_at: u64,
@@ -235,7 +239,8 @@ impl AlertScheduler {
         by_stage.values().filter_map(|validators| new_stage(validators)).collect()
     }
 
-    /// Takes one message from the rate limiter's quota. Returns false if the quota is used up.
+    /// Takes a token from the rate limiter's bucket for one message that contains `alerts`. Returns false if too few tokens are left. The
+    /// most severe of the alerts determines how much of the bucket the message may use.
     fn spend(&mut self, now: u64, alerts: &[Alert]) -> bool {
         let burst = |alert: &Alert| match (alert.level, alert.state) {
             (Level::Wrong, _) => BURST,

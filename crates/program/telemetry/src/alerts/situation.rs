@@ -20,7 +20,7 @@ use eth::{Slot, Spec};
 
 use super::message::{Alert, State, inert};
 
-/// How many seconds a problem must last before it is reported. A restart takes less time than this.
+/// How many seconds a problem must last before it is reported. Restarting a node takes less time than this, and so triggers no alert.
 const DEBOUNCE_S: u64 = 20;
 
 /// A peer that has announced its shutdown may be offline for this many slots without an alert, if the cluster can spare it.
@@ -45,8 +45,8 @@ pub(super) struct Sources<'a> {
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    /// The last slot in which this node could not do its duties, carried over from the previous check for alerts. Up to that slot, a duty
-    /// may look missed although the other nodes completed it.
+    /// The last slot in which this node could not do its duties, carried over from the previous alert check. Up to that slot, the node may
+    /// not have seen what its peers did, so a duty that they completed may look missed.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
@@ -73,7 +73,8 @@ pub(super) struct Situation<'a> {
     /// The names of the nodes, in the operators' order. Empty while the node starts.
     pub(super) peer_names: &'a [String],
     pub(super) margin: Option<String>,
-    /// The last slot in which this node itself was unable to work. Up to that slot, its record of what its peers did may be incomplete.
+    /// The last slot in which this node itself could not do its duties, for example because its beacon node was down. Up to that slot, its
+    /// record of what its peers did may be incomplete.
     pub(super) blind_until: Slot,
     /// Whether the node can do its duties.
     pub(super) is_working: bool,
@@ -112,7 +113,8 @@ impl Concern {
 }
 
 impl<'a> Situation<'a> {
-    /// Returns the situation of a node that is still starting and has not connected to its peers.
+    /// Returns the problems to alert on while the node is still starting and has not connected to its peers. The only possible one is an
+    /// unreachable beacon node.
     pub(super) fn starting(has_beacon_node: bool) -> Situation<'a> {
         let waits = (!has_beacon_node).then(|| own_node(&in_general(Readiness::BeaconNodeDown).sentences()));
         Situation { concerns: waits.into_iter().collect(), ..Situation::default() }
@@ -169,10 +171,10 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the problem behind the alert `key` is resolved.
+    /// Whether there is evidence that the problem behind the alert identified by `key` is resolved.
     ///
-    /// Set `is_of_running_peer` if the alert's [`Concern`] was about a peer that was online but could not sign. That peer must then show
-    /// that it can sign, and reconnecting is not enough.
+    /// `is_of_running_peer` is true if the alert's problem ([`Concern`]) is a peer that is online but cannot sign. Seeing that peer online
+    /// then proves nothing, so it must be known to sign again.
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -375,8 +377,10 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// Whether a block proposal was missed in `failure.failed_slot`. Checks the failures recorded in `facts`, the snapshot of the node's state,
-/// because the list of current problems from `diagnose` omits missed blocks while the cluster is down.
+/// Whether the cluster missed a block proposal in the slot of `failure`.
+///
+/// This searches the failures in `facts`, the snapshot of the node's state. The output of `diagnose` would not do, because it omits missed
+/// blocks while the cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot

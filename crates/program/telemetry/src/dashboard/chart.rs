@@ -26,14 +26,16 @@ pub(super) const COLOURS: [(u8, u8, u8); 13] = [
 /// The opacity of the three bars in the attestation timing chart, which show when the attestation was fetched, agreed on and published. The
 /// bars differ in lightness, so that nobody has to distinguish colours.
 ///
-/// The bars overlap, with the shorter ones on top. So the second (0.43) and the third (0.3) combine to a visible opacity of 0.6.
+/// The second bar is drawn over the third, so its visible opacity is 1 − (1 − 0.43) × (1 − 0.3), or about 0.6.
 const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 
 const AXES: RGBColor = RGBColor(125, 135, 145);
 const HEIGHT: u32 = 150;
 
-/// One chart series: pairs of a slot and an attestation delay in seconds. The delay is measured from the slot's start, or from the first
-/// node's signature in the chart of peers.
+/// One chart series: pairs of a slot and an attestation delay in seconds.
+///
+/// In the chart of a duty's steps, the delay is measured from the slot's start. In the chart that compares nodes, it is how long after the
+/// fastest node each one signed.
 type Line = Vec<(u64, f64)>;
 
 /// The query parameters with which the page requests a chart.
@@ -51,7 +53,7 @@ pub(super) struct Wanted {
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Subject {
-    /// When attestations were fetched, agreed on and published.
+    /// Charts how far into each slot the attestations were fetched, agreed on and published.
     Steps,
     /// Charts the delay of each node's partial signature on a slot's attestations, relative to the earliest signature in that slot.
     Peers,
@@ -82,7 +84,8 @@ impl Wanted {
         format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
     }
 
-    /// Renders the series as an SVG chart.
+    /// Renders `lines` as an SVG chart of attestation delays by slot. Each line is the data series for one step, such as publishing, or for
+    /// one node.
     pub(super) fn draw(&self, lines: &[Line], spec: &Spec) -> Option<String> {
         let slots = lines.iter().flatten().map(|(slot, _)| *slot);
         let first = slots.clone().min().unwrap_or(0);

@@ -17,11 +17,11 @@ const SEARCH_MAX: usize = 98;
 
 #[derive(Serialize)]
 pub(super) struct Stake {
-    /// The number of validators in the lock. The other fields are empty until a beacon node has responded.
+    /// The number of validators in the cluster. The other fields of `Stake` are empty or zero until a beacon node has responded.
     validators: usize,
-    /// The number of validators in each stage, in lifecycle order.
+    /// The number of validators in each lifecycle stage, such as active or exiting, in lifecycle order.
     stages: BTreeMap<Stage, usize>,
-    /// The first activation or exit that is coming up.
+    /// The earliest upcoming activation or exit among the cluster's validators.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<NextStage>,
     balance_gwei: u64,

@@ -11,10 +11,10 @@ use crate::metrics::delay_ms;
 /// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices::published";
 
-/// The log topic for published attestations.
+/// The value of the `topic` field in log lines about published attestations.
 ///
-/// They need a topic of their own, because any INFO line resets the suppression of repeated warnings in its topic. These lines are so
-/// frequent that warnings in the same topic would keep reappearing.
+/// Do not use this topic for warnings. The logger suppresses a repeated warning only until the next INFO line with the same topic. These
+/// INFO lines are so frequent that the warning would keep reappearing.
 const TOPIC: &str = "duty";
 
 /// Collects per-validator results into the log lines for published attestations and blocks.
@@ -31,7 +31,8 @@ struct Attestations {
     published: usize,
     /// The operators that signed at least one of the slot's attestations.
     operators: BTreeSet<u8>,
-    /// How long after its due time the slot's latest attestation was published.
+    /// The delay of the slot's most recently published attestation, in milliseconds. It is measured from the point in the slot at which the
+    /// spec says to attest.
     delay_ms: u64,
     is_logged: bool,
 }

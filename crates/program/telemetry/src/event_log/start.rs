@@ -4,14 +4,14 @@
 use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
-/// The reasons for a missed duty which mean that this node did not receive something, such as its duties or the peers' partial signatures.
+/// The reasons for a missed duty that mean that this node did not receive something, such as its duties or the peers' partial signatures.
 ///
-/// Such gaps are expected around a restart, so the reason is then replaced:
+/// That is expected around a restart, so the log then replaces these reasons with:
 ///
-/// - with `StartedLate` if the duty began before this node started;
-/// - with `Switch` if the nodes have just restarted to use new key shares.
+/// - `Reason::StartedLate` if the duty began before this node started;
+/// - `Reason::Switch` if the nodes have just restarted to switch to new key shares.
 ///
-/// This node's own rejections and failures always keep their reason.
+/// Other reasons, such as a refusal by this node to sign, are never replaced.
 const UNSEEN: [Reason; 14] = [
     Reason::DutiesUnknown,
     Reason::BeaconNodeSilent,
@@ -50,9 +50,11 @@ pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> Engine
     event
 }
 
-/// Changes the reported reason for a missed duty in `first_slot`, the first slot with new key shares. All nodes have just restarted, so
-/// messages such as partial signatures may have been lost. If that caused the miss, the reason becomes `Reason::Switch`, which blames the
-/// key rotation. Other events are returned unchanged.
+/// Blames the switch to new key shares for duties missed in `first_slot`, the first slot with those shares. All nodes restart for that
+/// switch, so messages such as partial signatures may be lost.
+///
+/// The reason for such a miss becomes `Reason::Switch` if the node started late (`StartedLate`) or did not receive a message (any reason in
+/// `UNSEEN`). Other reasons and events are unchanged.
 pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEvent {
     let cause = |reason: Reason| {
         if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }

@@ -15,7 +15,7 @@ pub(super) struct Output {
     queue: Mutex<Queue>,
     /// Wakes the writer thread when new lines are queued.
     filled: Condvar,
-    /// Signals that the thread has written all lines.
+    /// Signals that the log's writer thread has written all queued lines.
     drained: Condvar,
     dropped: Counter,
 }

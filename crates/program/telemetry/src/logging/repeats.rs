@@ -29,8 +29,10 @@ const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 /// block is logged.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The log `topic` of lines that report the outcome of duties. The repeat filter makes an exception for this topic: lines with different
-/// `slot` fields are not repeats. Only lines about a block proposal have that field here, and every block should be logged.
+/// The log `topic` of lines that report the outcome of duties.
+///
+/// In this topic, lines that differ in their `slot` field are not suppressed as repeats. Only its lines about block proposals have that
+/// field, and every block should be logged.
 const TRACKER: &str = "tracker";
 
 /// The start of the ephemeral port range. Such ports change with each connection, so two log lines that differ only in them count as
@@ -102,11 +104,12 @@ impl<S: Subscriber> Filter<S> for Repeats {
     }
 }
 
-/// A log line's text for detecting repeats, without the numbers that differ each time, such as durations and attempt counts.
+/// The key by which repeated log lines are recognised. It is a line's text with the numbers that vary between repeats removed, such as
+/// durations and attempt counts.
 #[derive(Default)]
 struct Words {
     text: String,
-    /// The values of the [`OCCASIONS`] fields, such as `duty` and `slot`, which identify the duty that the line is about.
+    /// The values of the log fields that identify which duty the log line is about: `duty`, `slot`, `epoch` and `key` (see [`OCCASIONS`]).
     occasion: String,
     is_of_a_block: bool,
 }

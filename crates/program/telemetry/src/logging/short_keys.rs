@@ -16,7 +16,8 @@ const PEER_ID_CHARACTERS: usize = 6;
 /// Wraps the writer for the text log format, and shortens the keys and roots in INFO lines.
 pub(super) struct ShortKeys<M>(pub(super) M);
 
-/// A writer for one log line, which the formatter writes in a single call.
+/// A writer for one log line, which shortens the public keys and roots in it if `shortens` is set. It relies on the formatter passing the
+/// whole line in a single `write` call.
 pub(super) struct Line<W> {
     destination: W,
     shortens: bool,

@@ -1,4 +1,4 @@
-//! Metrics of consensus instances, and of the protocol that the cluster uses.
+//! Metrics of the nodes' consensus on each duty, and of which consensus protocol the cluster uses: Charon's, or Phalanx's faster variant.
 
 use diagnosis::protocol::{is_fast, leader_of};
 use duty::{ClusterProtocol, Duty, DutyKind, EngineEvent, Time};
@@ -71,8 +71,8 @@ pub(super) struct ConsensusMetrics {
     needs_full_blocks: Family<OfNode, Gauge>,
     /// The number of consensus rounds that the latest decision took, for the health checks. It is not exported to Prometheus.
     ///
-    /// In Phalanx's fast consensus protocol, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
-    /// little time, so a decision within the first round's timeout counts as 1 round.
+    /// Phalanx's fast consensus protocol can skip a round almost instantly, for example if its leader is offline. Such rounds cost no time,
+    /// so with that protocol, any decision made within the first round's timeout is recorded as 1 round.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 
@@ -190,8 +190,8 @@ impl ConsensusMetrics {
 
     /// Returns the number of consensus rounds in the latest decision for this kind of duty, or 0 if there has been none.
     ///
-    /// In Phalanx's fast consensus protocol, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
-    /// little time, so a decision within the first round's timeout counts as 1 round.
+    /// Phalanx's fast consensus protocol can skip a round almost instantly, for example if its leader is offline. Such rounds are not
+    /// *costly*, so with that protocol, any decision made within the first round's timeout counts as 1 round.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }

@@ -1,4 +1,4 @@
-//! The values that the health checks examine.
+//! Takes snapshots of the node's metrics, such as beacon node latency and consensus rounds, for the periodic checks in the `health` module.
 
 use std::collections::BTreeMap;
 

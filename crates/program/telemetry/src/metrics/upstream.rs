@@ -142,7 +142,8 @@ impl UpstreamMetrics {
         self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));
     }
 
-    /// Sets whether the block that was fetched came from a builder.
+    /// Sets the gauge that shows where the latest fetched block came from: 1 for a builder (a blinded block), and 2 for a locally built
+    /// block.
     pub fn fetched_block(&self, is_blinded: bool) {
         self.proposal_blinded.set(if is_blinded { 1 } else { 2 });
     }
@@ -163,7 +164,7 @@ impl UpstreamMetrics {
         self.left_out.get_or_create(&OfDuty { duty: kind.name() }).inc_by(signatures as u64);
     }
 
-    /// Counts the outcome of checking a block's fee payment.
+    /// Counts one proposed block by `outcome`, which says whether its fees reached the validator's fee recipient.
     pub fn block_fee(&self, outcome: FeeOutcome) {
         self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }).inc();
     }
@@ -174,7 +175,7 @@ impl UpstreamMetrics {
         self.execution_version.get_or_create(&ExecutionVersion { version }).set(1);
     }
 
-    /// Sets the validators' balances and statuses.
+    /// Updates the gauges for each validator's balance and status, and for the number of pending validators.
     pub fn validators(&self, validators: Arc<Vec<Validator>>) {
         let pending =
             validators.iter().filter(|one| matches!(one.status, PendingInitialized | PendingQueued));

@@ -1,5 +1,7 @@
-//! The per-validator metric series, under Charon's names. Their labels are generated at scrape time, because storing them would take more
-//! memory than the validators themselves.
+//! The balance and status gauges of each validator. They use the same metric names as Charon, Obol's distributed validator client.
+//!
+//! Their labels are generated at scrape time, because stored labels would take more memory than the validator data from which they are
+//! derived.
 
 use std::fmt;
 use std::sync::Arc;

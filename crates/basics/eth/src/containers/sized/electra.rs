@@ -168,7 +168,7 @@ pub struct SignedBlockContents {
     pub signed_block: SignedBeaconBlock,
     /// One proof for each blob.
     pub kzg_proofs: List<KzgProof, 4096>,
-    /// The blobs.
+    /// The data of the block's blobs (EIP-4844). The block itself contains only their KZG commitments.
     pub blobs: Blobs,
 }
 

@@ -24,7 +24,7 @@ pub struct BlockContents {
     pub block: BeaconBlock,
     /// A proof for each cell of each blob.
     pub kzg_proofs: CellProofs,
-    /// The blobs.
+    /// The data of the block's blobs (EIP-4844). The block itself contains only their KZG commitments.
     pub blobs: Blobs,
 }
 
@@ -37,7 +37,7 @@ pub struct SignedBlockContents {
     pub signed_block: SignedBeaconBlock,
     /// A proof for each cell of each blob.
     pub kzg_proofs: CellProofs,
-    /// The blobs.
+    /// The data of the block's blobs (EIP-4844). The block itself contains only their KZG commitments.
     pub blobs: Blobs,
 }
 

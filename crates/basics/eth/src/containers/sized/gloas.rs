@@ -80,7 +80,7 @@ pub struct BeaconBlockBody {
     pub randao_reveal: SignatureBytes,
     /// The proposer's vote on the deposit contract's state.
     pub eth1_data: Eth1Data,
-    /// The graffiti.
+    /// The 32 bytes of arbitrary data that the proposer put in the block.
     pub graffiti: Graffiti,
     /// Proofs that proposers signed conflicting blocks.
     pub proposer_slashings: ProgressiveList<ProposerSlashing>,

@@ -37,7 +37,7 @@ pub struct SyncCommitteeContribution {
     pub slot: Slot,
     /// The block root that the members signed.
     pub beacon_block_root: Root,
-    /// The subcommittee.
+    /// Which of the sync committee's four subcommittees (subnets) the aggregated signatures come from.
     pub subcommittee_index: SubcommitteeIndex,
     /// One bit per subcommittee member, set if the member signed.
     pub aggregation_bits: Bitvector<SYNC_SUBCOMMITTEE_SIZE>,

@@ -20,13 +20,14 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's lower bound for signing (its *floor*), based on what peers claim to have seen this node sign. Up to f peers
-    /// may lie, so the number of claims required depends on the harm that a lie could do:
+    /// Returns the epochs and block slot at or below which the validator must not sign (its *floor*), based on what peers claim to have
+    /// seen this node sign.
     ///
-    /// - One peer can raise the target epoch and the block slot as far as `previous_bound`, the latest that this node could have signed
-    ///   before it restarted. A lie then costs at most one epoch of attestations.
-    /// - Raising them further takes f + 1 peers.
-    /// - Raising the source epoch always takes f + 1 peers. A false source would stop attestations until the chain justifies that epoch.
+    /// `previous_bound` has the latest epoch and slot that this node could have signed before it restarted. Up to f peers may lie, so:
+    ///
+    /// - A target epoch or slot up to `previous_bound` needs only one peer. A lie costs at most one epoch of attestations.
+    /// - A later one needs f + 1 peers.
+    /// - A source epoch always needs f + 1 peers. A lie would stop attestations until the chain justifies that epoch.
     pub(super) fn claimed_floor(&self, key: &GroupKey, previous_bound: PreviousSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -52,8 +53,9 @@ impl Trust {
         }
     }
 
-    /// Returns the highest attestation source epoch that this node has certainly signed for the validator, according to its peers. More
-    /// peers than may be faulty must report that epoch or a higher one. Returns epoch 0 if too few have reported.
+    /// Returns the highest attestation source epoch that this node has certainly signed for the validator, according to its peers. At least
+    /// f + 1 peers must report that epoch or a higher one, where f is the number of faulty nodes tolerated. Returns epoch 0 if too few have
+    /// reported.
     fn agreed_source(&self, key: &GroupKey) -> Epoch {
         let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
         self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))

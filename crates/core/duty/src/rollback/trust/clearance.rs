@@ -1,7 +1,8 @@
-//! Limits used while this node checks that its slashing DB is not an outdated copy.
+//! Limits used while this node checks that its slashing DB is not an outdated copy, by asking its peers what they have seen it sign.
 //!
-//! `Clearance` says which attestations and blocks the node may sign in the meantime. `ChainTime` is the highest epoch and slot that a peer
-//! can credibly claim to have seen it sign.
+//! - `Clearance` says which attestations and blocks the node may sign in the meantime.
+//! - `ChainTime` is the latest epoch and slot that the node could have signed for so far. A peer that reports a later signature must be
+//!   wrong.
 
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
@@ -14,8 +15,8 @@ pub(crate) struct ChainTime {
 }
 
 impl ChainTime {
-    /// Caps the epochs and slot that a peer claims to have seen this node sign. Epochs are lowered to at most `self.epoch`, and the block's
-    /// slot to at most `self.slot`.
+    /// Caps the epochs and slot that a peer claims to have seen this node sign, at `self.epoch` and `self.slot`. This node cannot have
+    /// signed anything later, so a higher claim is false.
     pub(super) fn cap_claim(self, seen: Watermark) -> Watermark {
         let vote = seen.vote.map(|vote| AttestationEpochs {
             source: vote.source.min(vote.target).min(self.epoch),
@@ -31,18 +32,18 @@ pub(crate) enum Clearance {
     /// The node must sign no attestation and no block. Its slashing DB may be an outdated copy, and the node has not yet worked out and
     /// stored the epochs and slots from which it is safe to sign.
     Nothing,
-    /// The node may sign only for later epochs and slots than those in `PreviousSignatures`, because the slashing DB may lack signatures up
-    /// to there.
+    /// The node may sign only for epochs and slots after `PreviousSignatures`. It may already have signed for earlier ones without the
+    /// slashing DB knowing.
     ///
-    /// This restriction must be on disk before anything is signed, so that it survives a restart. The `Watermark` is the lower bound that
-    /// the DB has stored so far. Signing waits while that bound is lower than `PreviousSignatures`.
+    /// The `Watermark` shows how much of this restriction has been written to the DB. Signing waits until it has caught up, so that the
+    /// restriction survives a restart.
     Above(PreviousSignatures, Watermark),
     /// The slashing DB is trusted to be up to date, so only its normal slashing protection rules restrict signing.
     Everything,
 }
 
 impl Clearance {
-    /// Whether the attestation or block may be signed now.
+    /// Whether this clearance lets the node sign `message`, an attestation or a block.
     pub(crate) fn allows(self, message: Signable) -> bool {
         match self {
             Clearance::Nothing => false,

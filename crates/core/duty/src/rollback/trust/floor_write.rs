@@ -1,16 +1,17 @@
-//! Tracks the write that raises the slashing ledger's floors, the limits at or below which it refuses to sign.
+//! Tracks whether the slashing DB needs a write to raise its *floors*: the epochs and slots at or below which it refuses to sign.
 
 use qbft::Time;
 
-/// The state of the write that raises the ledger's floors. A floor is the limit at or below which the ledger refuses to sign.
+/// Whether a write is due or in progress to raise the slashing DB's *floors*: the epochs and slots at or below which it refuses to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FloorWrite {
-    /// The lower bounds for signing that the slashing DB has stored are up to date, so no write is needed.
+    /// No write is needed. The slashing DB has already stored the latest epochs and slots at or below which this node must not sign.
     Done,
-    /// New lower bounds for signing must be written to the slashing DB, starting at this time. The time is in the future only when a failed
-    /// write is retried.
+    /// A write is due at this time, to raise the epochs and slots at or below which the slashing DB refuses to sign. The time is in the
+    /// future only when a failed write is retried.
     Due(Time),
-    /// A write that raises the slashing DB's lower bounds for signing is in progress, and no further write is needed after it.
+    /// A write is in progress, to raise the epochs and slots at or below which the slashing DB refuses to sign. The required values have
+    /// not changed since it started, so no second write is needed.
     UnderWay,
     /// A write to the slashing DB is in progress, and another must follow. The epochs or slots up to which the DB must refuse to sign have
     /// risen since the first write started.

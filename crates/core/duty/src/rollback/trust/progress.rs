@@ -9,8 +9,8 @@ use crate::clocks::Clocks;
 use crate::window::Window;
 
 impl Trust {
-    /// Returns the progress of the check for an outdated slashing DB, to be shown to the operator. Returns `None` once the check has
-    /// passed.
+    /// Returns the progress of the startup check that the slashing DB is not an outdated copy, for display to the operator. The check
+    /// compares the DB with what peers have seen this node sign. Returns `None` once it has passed.
     pub(crate) fn progress(&self, clocks: &Clocks, window: &Window) -> Option<StartCheck> {
         if self.is_trusted() {
             return None;

@@ -6,7 +6,7 @@ use qbft::PeerIndex;
 /// Why this node accepts its slashing DB as up to date, rather than an old copy that lacks some signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustReason {
-    /// The chain has not reached genesis, so nothing can have been signed.
+    /// The chain has not reached genesis, so nothing has been signed that could be missing from the slashing DB.
     BeforeGenesis,
     /// The cluster has only this node, so there are no peers to check the slashing DB against.
     Alone,
@@ -42,9 +42,9 @@ pub struct StartCheck {
     /// At first, the node still refuses an attestation with an old source epoch, which could surround a missing one. The `all_from` field
     /// says when that restriction ends.
     pub votes_from: Epoch,
-    /// The first epoch in which the node may sign attestations with any source epoch.
+    /// The first epoch in which the startup restriction on attestations' source epochs no longer applies.
     ///
-    /// After startup, the slashing DB may be an outdated copy that lacks recent attestations. So before this epoch, the node refuses a
-    /// source so old that the new attestation could surround a missing one.
+    /// Until then, the node refuses attestations with an old source. Its slashing DB may lack a recent attestation, and a new one with an
+    /// older source and a later target would be a slashable surround vote.
     pub all_from: Epoch,
 }

@@ -35,11 +35,15 @@ pub(crate) fn decode_value(bytes: &[u8]) -> Result<AttesterDatum, Reject> {
     Ok(AttesterDatum { data: AttestationData::from_ssz(data)?, duty: AttesterDuty::from_ssz(duty)? })
 }
 
-/// The offset at which the attestation starts in an encoded signed attestation, if the prefix includes the validator index. The prefix is
-/// then the fork number (8 bytes), the validator index (8) and this offset (4).
+/// The size in bytes of the header that Charon's encoding puts before a signed attestation, if the validator index is known.
+///
+/// The header holds the fork number (8 bytes), the validator index (8) and the attestation's offset (4). That offset always equals this
+/// size.
 const WITH_VALIDATOR: u32 = 20;
-/// The attestation's byte offset when the header has only a version and an offset field, because the sender does not know the validator
+/// The size in bytes of the header that Charon's encoding puts before a signed attestation, if the sender does not know the validator
 /// index.
+///
+/// The header holds the fork number (8 bytes) and the attestation's offset (4). That offset always equals this size.
 const WITHOUT_VALIDATOR: u32 = 12;
 /// The size of the first three fields of an SSZ attestation: an offset, the data and the signature.
 const FIXED: usize = 4 + DATA + 96;

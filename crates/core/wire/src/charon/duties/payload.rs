@@ -10,8 +10,8 @@ use serde::Deserialize;
 use crate::charon::{json, versioned};
 use crate::reject::Reject;
 
-/// Encodes a signature over a Gloas payload envelope in 136 bytes: slot, envelope root and signature. The payload itself is known from the
-/// decided block.
+/// Encodes a signature over a Gloas payload envelope in 136 bytes: slot, envelope root and signature. The payload itself is not sent,
+/// because the block that the cluster agreed on identifies it.
 pub(crate) fn encode_envelope(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
     [&slot.0.to_le_bytes()[..], &root.0, signature.as_bytes()].concat()
 }
@@ -32,7 +32,8 @@ struct JsonValue {
     data: PayloadAttestationData,
 }
 
-/// Encodes payload attestation data as a fork header followed by 42 bytes of SSZ. The decoder also accepts JSON.
+/// Encodes payload attestation data as a 12-byte header (the fork number and an offset), followed by 42 bytes of SSZ. The decoder also
+/// accepts JSON.
 pub(crate) fn encode_attestation_value(spec: &Spec, vote: &PayloadAttestationData) -> Vec<u8> {
     versioned::encode_aggregate(spec.fork_at(spec.epoch_of(vote.slot)), &vote.to_ssz())
 }
@@ -51,7 +52,8 @@ struct JsonSigned {
     message: PayloadAttestationMessage,
 }
 
-/// Encodes a signed payload attestation as a fork header followed by 146 bytes of SSZ. The decoder also accepts JSON.
+/// Encodes a signed payload attestation as a 12-byte header (the fork number and an offset), followed by 146 bytes of SSZ. The decoder also
+/// accepts JSON.
 pub(crate) fn encode_signed_attestation(
     spec: &Spec,
     data: PayloadAttestationData,

@@ -84,7 +84,8 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Rej
     })
 }
 
-/// Decodes the payload envelope summary at the start of `bytes`, and returns it with the remaining bytes.
+/// Decodes the summary of a Gloas payload envelope at the start of `bytes`: its root, its fee recipient, and whether it has no
+/// transactions. Returns it with the remaining bytes.
 fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     let (root, rest) = bytes.split_first_chunk()?;
     let (fee_recipient, rest) = rest.split_first_chunk()?;
@@ -114,7 +115,7 @@ pub(crate) fn decode_root(bytes: &[u8]) -> Option<(Signed, SignatureBytes)> {
     Some((signed, SignatureBytes(signature.try_into().ok()?)))
 }
 
-/// Encodes a signed block, full or blinded, as a header with the fork and the block's form, followed by SSZ. The decoder also accepts JSON.
+/// Encodes a signed block as SSZ, after a header that gives the fork and says whether the block is full or blinded.
 pub(crate) fn encode_signed(proposal: &Proposal, signature: SignatureBytes) -> Vec<u8> {
     [plain_header(proposal), proposal.clone().sign(signature).to_ssz()].concat()
 }

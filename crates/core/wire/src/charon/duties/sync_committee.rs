@@ -55,8 +55,8 @@ pub(crate) fn decode_selection(preset: Preset, bytes: &[u8]) -> Result<(Signed, 
 /// The maximum size of a JSON array of contributions, in bytes. It is more than enough for one contribution per subcommittee.
 const MAX_ARRAY: usize = 16 << 10;
 
-/// Encodes one validator's sync committee contributions. A single contribution is SSZ without a header, and the decoder also accepts JSON.
-/// Several become a JSON array, which not every peer can read (docs/protocol/wire.md 4.7).
+/// Encodes one validator's sync committee contributions. A single contribution is encoded as plain SSZ, though the decoder also accepts
+/// JSON. Several become a JSON array, which Charon before v1.11.0-rc2 cannot read (docs/protocol/wire.md 4.7).
 ///
 /// `contributions` must be non-empty and sorted by subcommittee.
 pub(crate) fn encode_value(contributions: &[SyncCommitteeContribution]) -> Vec<u8> {
@@ -113,7 +113,8 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
     Ok((Signed::Contribution(Arc::new(contribution)), signature))
 }
 
-/// Returns the subcommittee index if it is in range. Other indices are rejected, because the engine keeps state for each index.
+/// Returns the sync subcommittee index if it is in range. Other indices are rejected, because the duty engine would allocate state for each
+/// distinct index that a peer sends.
 pub(crate) fn checked_subcommittee(
     preset: Preset,
     index: SubcommitteeIndex,

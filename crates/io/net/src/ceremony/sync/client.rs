@@ -29,7 +29,7 @@ const REFUSED_DELAY: Duration = Duration::from_secs(1);
 /// The constant fields of the message in which this node periodically tells a peer which step of the key ceremony it has reached.
 #[derive(Clone)]
 pub(crate) struct ReportHeader {
-    /// This node's signature of the definition hash.
+    /// This node's signature of the cluster definition's hash. The peer verifies it to check that both are in the same key ceremony.
     pub(crate) signature: Vec<u8>,
     pub(crate) version: String,
     pub(crate) nickname: String,
@@ -72,8 +72,9 @@ impl SyncClient {
         }
     }
 
-    /// Keeps reporting this node's ceremony step to the peer until the stream fails or the peer responds with an error. Returns the delay
-    /// before the next attempt. Never completes if `connection` is `None`, meaning that the peer is disconnected.
+    /// Keeps reporting this node's key ceremony progress to the peer until the stream fails or the peer responds with an error. Returns how
+    /// long the caller should wait before calling this again. Never completes if `connection` is `None`, meaning that the peer is
+    /// disconnected.
     async fn report_on(&mut self, connection: Option<u64>) -> Duration {
         if connection.is_none() {
             return std::future::pending().await;
@@ -94,7 +95,8 @@ impl SyncClient {
         }
     }
 
-    /// Keeps reporting this node's ceremony step to the peer until the peer responds with an error. Returns that error.
+    /// Keeps reporting this node's key ceremony progress to the peer. Returns `Ok` with the peer's error message if the peer responds with
+    /// one, or `Err` if the stream fails or times out.
     async fn send_reports(&mut self) -> Result<String, SendError> {
         let (_, mut stream) = self.control.open(self.id, vec![PROTOCOL]).await?;
         let session = self.peers.new_session();
@@ -142,8 +144,9 @@ impl SyncClient {
         }
     }
 
-    /// Records an error that the peer sent in a sync response. Before the first ceremony step, an error means that the peer is in a
-    /// different ceremony. After that, an error means that the peer has aborted this ceremony.
+    /// Records an error with which the peer responded to this node's key ceremony progress report. If both nodes are still at the
+    /// ceremony's first stage (step 0), the error means that the peer is in a different ceremony. Otherwise it means that the peer has
+    /// aborted this one.
     fn note_peer_error(&self, why: &str) {
         let has_begun = self.status.borrow().step > 0;
         self.peers.change(self.peer, |peer| {

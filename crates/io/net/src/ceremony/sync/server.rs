@@ -26,20 +26,18 @@ pub(crate) struct SyncServer {
     pub(crate) rates: RateLimiters,
 }
 
-/// How many ceremony step reports one peer may send per second. `BURST` is how many it may send at once. An honest peer sends ten a second,
-/// plus one whenever its step changes.
+/// The rate limit on one peer's key ceremony progress reports: `PER_SECOND` on average, and up to `BURST` at once. An honest peer sends ten
+/// a second, plus one whenever it reaches a new stage.
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// What this node last told a peer. During a key ceremony, each peer regularly reports which step it is at, and this node responds with one
-/// of these:
+/// This node's latest response to a peer's regular progress report during a key ceremony:
 ///
-/// - `Abort`: this node has aborted the key ceremony.
-/// - `Goodbye`: it acknowledges the peer's shutdown.
-/// - `Nothing`: neither of these, or it has not responded yet.
+/// - `Abort`: this node has aborted the ceremony.
+/// - `Goodbye`: this node acknowledges that the peer is shutting down.
+/// - `Nothing`: any other response, or none yet.
 ///
-/// The value is kept until the peer's next report or the end of the stream. Only then is the peer marked as knowing of the abort, or as
-/// having left.
+/// The peer counts as having received an `Abort` or `Goodbye` only once it sends its next report or the stream ends.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,
@@ -89,8 +87,8 @@ impl SyncServer {
         }
     }
 
-    /// Stores the ceremony step report that a peer sent on the stream with the ID `session`. Returns false if the peer has since reported
-    /// on a newer stream.
+    /// Stores the key ceremony progress that a peer reported on the stream with the ID `session`. Stores nothing and returns false if the
+    /// peer has since reported on a newer stream.
     fn note(&self, from: PeerIndex, session: u64, report: &SyncReport, rejection: Option<&str>) -> bool {
         let mut is_latest = true;
         self.peers.change(from, |peer: &mut PeerState| {

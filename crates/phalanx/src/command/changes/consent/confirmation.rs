@@ -30,11 +30,11 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
     }
 }
 
-/// Prompts the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
+/// Prompts the operator to confirm a suggested cluster change by typing `word`, unless `--yes` is given.
 ///
-/// A suggestion that adds an operator has a verification code, `expected_number`. The operators compare it with the code that the joining
-/// operator sees. If the codes differ, somebody else has used the invitation. So `--number` must match `expected_number`, and `--yes`
-/// requires `--number`.
+/// A change that adds an operator has a verification code, which is called "number" in `expected_number` and `--number`. The operators
+/// compare it with the code that the joining operator sees. If the codes differ, somebody else has used the invitation. So `--number` must
+/// match `expected_number`, and `--yes` requires `--number`.
 pub(super) fn prompt_for_confirmation(
     word: &str,
     expected_number: Option<&str>,

@@ -48,11 +48,11 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
     }
 }
 
-/// Returns a message about the approvals that the suggestion `entry` still needs. It lists the missing operators and the command that they
-/// have to run.
+/// Returns a message about the approvals that the suggested cluster change `entry` still needs. It lists the missing operators and the
+/// command that they have to run.
 ///
-/// `phalanx approve --yes` skips the review, so an operator would not spot a forged suggestion with the same short ID. The message
-/// therefore gives a longer ID for use with `--yes`.
+/// That command identifies the change by a short prefix of its ID, which an attacker could match with a different change. `phalanx approve
+/// --yes` skips the review that would reveal this, so output for scripts also gives a longer prefix for use with `--yes`.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The length of one connection's turn on the shared uplink. A chunk holds at most as many bytes as the uplink can transmit in this time.
+/// A node's connections take turns to use its simulated upload bandwidth, and this is the length of one turn. It determines the size of the
+/// chunk of bytes that a connection sends at a time.
 const TURN: Duration = Duration::from_millis(2);
 /// The minimum and maximum bytes that a connection sends before the next connection gets to use the uplink: one packet, and one full socket
 /// read.
@@ -22,7 +23,7 @@ pub(super) struct Uplink {
 /// The result of queueing a chunk of bytes on the uplink: when the chunk will have been sent, and when the next one may be queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
-    /// When the chunk's last byte leaves the uplink.
+    /// When the simulated upload of the queued bytes finishes.
     pub(super) left: Instant,
     /// When the connection may queue its next chunk. Until then, other connections can queue theirs, so the uplink is shared fairly.
     pub(super) next: Instant,
@@ -40,8 +41,8 @@ impl Uplink {
         self.mbit.map_or(most, bytes) as usize
     }
 
-    /// Queues a chunk of `bytes` bytes, without blocking. The result holds two times: when the chunk will have been sent, and when the
-    /// connection may queue its next chunk.
+    /// Simulates uploading a chunk of `bytes` bytes over the node's limited bandwidth, behind the data already queued. Does not block.
+    /// Returns when the upload will finish, and when the connection may queue its next chunk.
     pub(super) fn send(&mut self, now: Instant, bytes: usize) -> Turn {
         let takes_ns = self.mbit.map_or(0, |mbit| bytes as u64 * 8000 / u64::from(mbit));
         self.free = self.free.max(now) + Duration::from_nanos(takes_ns);

@@ -12,14 +12,16 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// The attesters that a block's attestations cover, grouped for finality and rewards.
+/// The validators whose attestations a block includes, for computing finality and rewards. Those with a correct target or head vote are
+/// also listed separately.
 #[derive(Default)]
 pub(super) struct Votes {
     /// The validators that attested to the correct target of an epoch.
     pub(super) targets: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
-    /// The validators that attested in the previous slot, to the correct target and head.
+    /// The validators that earn the head reward from the block being processed. If that block is in slot N, their attestations are for slot
+    /// N - 1, and have the correct target and head.
     pub(super) heads: Vec<ValidatorIndex>,
-    /// All included attesters, each with its attestation's slot.
+    /// All validators whose attestations the block includes, each with its attestation's slot.
     pub(super) included: Vec<(Slot, ValidatorIndex)>,
 }
 

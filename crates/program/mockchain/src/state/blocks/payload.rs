@@ -11,7 +11,8 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// The payload-related data extracted from a valid block.
+/// The result of validating a block's payload or bid: the execution block and its parent. From Gloas on, it also holds the payload that the
+/// block commits to, and the committee positions of the included payload attestations.
 pub(super) struct PayloadPart {
     pub(super) parent: ExecutionBlock,
     pub(super) own: ExecutionBlock,

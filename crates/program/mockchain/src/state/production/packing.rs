@@ -1,4 +1,4 @@
-//! Selects the attestations and signatures for a block.
+//! Selects the attestations and sync committee signatures to include in a block.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -37,7 +37,7 @@ impl ChainState {
         waiting
     }
 
-    /// Aggregates the previous slot's sync committee signatures over the parent block.
+    /// Builds the sync aggregate for a block in `slot`, from the signatures over `parent` that the chain received for the previous slot.
     pub(super) fn waiting_sync(&self, slot: Slot, parent: &Block) -> SyncSignature {
         let committee = self.schedule.sync_committee(self.spec.epoch_of(slot));
         let before = Slot(slot.0.saturating_sub(1));

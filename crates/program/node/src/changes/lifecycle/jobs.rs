@@ -34,7 +34,7 @@ pub(super) struct Jobs {
     pub(super) has_deleted_old_shares: bool,
 }
 
-/// The result of a finished job, kept to report its failure and to delay the next attempt.
+/// The result of the background job that ran `action`, kept to report its failure and to delay the next attempt.
 struct Attempt {
     action: Action,
     /// The earliest time at which the same action, such as backing up the key shares, may be attempted again.
@@ -134,7 +134,8 @@ async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> R
     result.await?
 }
 
-/// Executes an `action` that blocks its thread, such as verifying the next cluster lock or encrypting key shares.
+/// Executes an `action` from the `Lifecycle` state machine that blocks its thread, such as encrypting key shares or verifying the cluster
+/// lock that will replace the current one.
 fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
     let context = &recovery.context;
     let data = &recovery.context.config.data;

@@ -17,8 +17,8 @@ use crate::keeper::request::Request;
 /// Sets `last` as the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations.
 /// The shares can still sign exits, so the node keeps running.
 ///
-/// Logs a warning if the node only learned of the expiry from its peers, through their signed proof of a resharing. The node may then have
-/// no new key shares to continue with.
+/// Logs a warning if the node only learned of the expiry from the other operators' signed reports that they have reshared the keys. The
+/// node may then have missed that resharing, and have no new key shares to continue with.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

@@ -46,9 +46,9 @@ impl Snapshot {
         snapshot
     }
 
-    /// Returns true while a key ceremony, a switch to a new cluster lock or a recovery after a restore is in progress. These can advance
-    /// without modifying the top level of the data directory, so the caller must keep taking snapshots instead of waiting for a change
-    /// there.
+    /// Returns true while a key ceremony, a switch to a new cluster lock or a recovery after a restore is in progress. The caller must then
+    /// keep rereading this state from disk. It cannot wait for its directory watch, because these can advance without modifying the top
+    /// level of the data directory.
     pub(super) fn is_changing(&self) -> bool {
         let Disk { next, is_ceremony_over, has_secret, needs_restart, .. } = &self.disk;
         next.is_some()

@@ -24,15 +24,16 @@ use crate::changes::context::Context;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::changes::switch::unix_time;
 
-/// The interval at which a warning about the key shares is repeated. A single warning would get lost among those about missed duties.
+/// The interval at which the log repeats "Key shares need attention", for example when this node's shares are outdated. A single warning
+/// would get lost among those about missed duties.
 const REMINDER: Duration = Duration::from_secs(60);
 
 const KEPT: &str = "This node is keeping its old key shares in former-locks. Keep your older backups too";
 
 /// The message shown after the old key shares have been deleted.
 ///
-/// It asks for a new backup before the earlier ones are destroyed, because an earlier backup may still be the only way to recover the
-/// current key shares. Peers store those shares encrypted, and the decryption key is in that backup.
+/// It tells the operator to make a new backup first, and only then to destroy the earlier ones. Until then, recovering the current key
+/// shares may depend on an earlier backup, which has the key to decrypt the copy that peers store.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
      keys drop-former`.";
@@ -93,10 +94,10 @@ impl Texts {
         self.show_brake_failure(snapshot, jobs);
     }
 
-    /// Logs an error if the file that lists the slashed validators cannot be written or read. The file belongs to the *brake*, which halts
-    /// signing after a slashing.
+    /// Logs an error if the file that lists the slashed validators cannot be written or read. That file makes the halt in signing after a
+    /// slashing (the *brake*) survive a restart.
     ///
-    /// The node retries. The failure does not change whether the node is signing.
+    /// The read or write is retried. Its failure neither halts nor resumes signing.
     fn show_brake_failure(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let write_error = failed_write.map(|(_, why)| why);
@@ -117,7 +118,8 @@ impl Texts {
         is_first_in_step && !self.previous_messages.contains(text)
     }
 
-    /// Updates the status to list each peer whose cluster lock differs from ours. Logs a warning when a peer is added to that list.
+    /// Records for `phalanx status` which peers run a different cluster lock than this node. Logs a warning when a peer is added to that
+    /// list.
     fn show_locks(&self, findings: &Findings) {
         let Context { host, status, .. } = &*self.recovery.context;
         let known_before =
@@ -133,7 +135,8 @@ impl Texts {
         }
     }
 
-    /// Records in the status whether the peers have confirmed the key shares from a restored backup, and if not, which peers have yet to.
+    /// After a restore from a backup, records for `phalanx status` whether the peers have confirmed that the cluster still uses the
+    /// restored key shares. While that is undecided, also records which peers have yet to confirm it.
     fn show_restored_shares(&self, findings: &Findings) {
         let Some(verdict) = &findings.restored else { return };
         let mut unconfirming = None;
@@ -154,7 +157,8 @@ impl Texts {
         Some(NextLockFailure { error: error.to_owned(), directory: directory.display().to_string() })
     }
 
-    /// Shows the state of the key shares, and what the operator has to do about it.
+    /// Reports in the log and in `phalanx status` whether this node's key shares are current, expiring or outdated, and what the operator
+    /// has to do about it.
     fn show_shares(
         &mut self,
         findings: &Findings,

@@ -86,8 +86,8 @@ impl CatchUp {
         })
     }
 
-    /// Adopts the encrypted key shares that the operator supplied with `restore --parcel`. Does nothing unless they belong to a later
-    /// cluster lock than the node's current one.
+    /// Decrypts the share bundle (an encrypted copy of this node's key shares) that the operator passed to `restore --parcel`, and stores
+    /// the shares to replace the outdated ones. Does nothing unless they belong to a later cluster lock than the node's current one.
     pub(super) fn adopt_supplied_bundle(&self) {
         let Ok(bundle) = store::share_bundles::read(&self.path(names::SUPPLIED_SHARE_BUNDLE)) else { return };
         if !self.is_newer(&bundle.label()) {
@@ -215,8 +215,8 @@ impl CatchUp {
         Ok(if has_only_password_files { None } else { passphrase })
     }
 
-    /// Remembers why this node could not fetch newer key shares from `source`, a peer or a file. Logs the reason if it differs from the
-    /// previous one.
+    /// Remembers why this node could not recover its current key shares from the encrypted copy at `source`, a peer or a file. Logs the
+    /// reason if it differs from the previous one.
     fn note_failure(&self, source: String, error: &Failure) {
         let why = error.to_string();
         let previous = self.failures.lock().insert(source.clone(), why.clone());
@@ -225,10 +225,10 @@ impl CatchUp {
         }
     }
 
-    /// Returns the status text for a node restored from an old backup: either it still needs newer key shares, or it has caught up.
+    /// Returns the status text for a node restored from an old backup: either it still needs newer key shares, or it has caught up. Returns
+    /// `None` if neither applies.
     ///
-    /// The newer shares come in a share bundle stored by the peers. While the bundle is missing, the text explains how to fetch it
-    /// manually.
+    /// The peers store an encrypted copy of the newer shares. While this node lacks that copy, the text explains how to fetch it manually.
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();

@@ -25,10 +25,11 @@ pub(super) enum Request {
     /// stores.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Proves to the receiver that cluster locks which it believes to be current are outdated. The proof consists of the operators' signed
-    /// reports of the cluster change. The response is empty.
+    /// Sends the receiver proof that cluster locks have been replaced. Each proof consists of the operators' signed reports of a cluster
+    /// change. The response is empty.
     ///
-    /// The receiver named these locks in an earlier response, in `RecoveryState::unsettled`.
+    /// It covers only the locks for which the receiver asked for proof, by listing them in `RecoveryState::unsettled` in an earlier
+    /// response.
     #[serde(rename = "ends")]
     Proofs(Evidence),
     /// Asks the receiver to store an encrypted copy of the sender's key shares. The sender can fetch it again after a restore from an old
@@ -51,9 +52,11 @@ pub(super) struct RecoveryState {
     /// its `Request::State`.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The hashes of the responding node's current and earlier cluster locks for which it has no proof that their key shares were replaced.
-    /// The current lock stays listed after such a proof, until the node knows whether its own operator was removed. The requester then
-    /// sends any such proofs that it has. Always empty in release 0.4.0.
+    /// The hashes of the cluster locks for which the responder would like proof that their key shares were replaced. The requester follows
+    /// up with any proofs that it has.
+    ///
+    /// The list has the responder's current and earlier locks for which it lacks that proof. The current lock also stays listed until the
+    /// responder knows whether its own operator was removed. Always empty from peers on Phalanx 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.

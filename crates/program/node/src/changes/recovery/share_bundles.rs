@@ -45,9 +45,10 @@ pub(crate) struct ShareBundles {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the headers of this node's share bundles (encrypted copies of its key shares) that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// True if a peer was found to store an encrypted copy of this node's key shares. The node must know this, so that it can replace the
-    /// copy when its operator discards a backup that could decrypt it. It normally knows from its local copy, but a node restored from a
-    /// backup has none.
+    /// True if a peer was found to store an encrypted copy (a share bundle) of this node's key shares.
+    ///
+    /// The node's backups can decrypt that bundle, so it must be replaced when the operator discards a backup. The node normally knows that
+    /// a bundle exists because it keeps one on its own disk. After a restore it has none, and relies on this flag.
     peer_has_our_bundle: AtomicBool,
 }
 
@@ -118,9 +119,10 @@ impl ShareBundles {
         self.store.lock().get(node, lock)
     }
 
-    /// Returns up to `PART_BYTES` of the lock file with this hash, starting at `offset`.
+    /// Returns up to `PART_BYTES` of the cluster lock file with this hash, starting at `offset`.
     ///
-    /// `node` gets the file only if we store its share bundle (an encrypted copy of its key shares) for that lock.
+    /// `node` needs the cluster lock to use its share bundle (an encrypted copy of its key shares). Returns `None` unless we store such a
+    /// bundle of `node` for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         let has_bundle_of_lock = self.label(node, hash).is_some();
         if !has_bundle_of_lock {
@@ -145,8 +147,8 @@ impl ShareBundles {
     /// Checks whether the peer stores a share bundle of this node, that is, an encrypted copy of its key shares. Downloads the bundle to
     /// verify its signature. Does nothing if this node already knows of such a bundle.
     ///
-    /// If the operator discards a backup that can decrypt the bundle, the node must overwrite the bundle. A node restored from a backup has
-    /// no record of its bundle, so it has to ask.
+    /// A node restored from a backup has no record of its bundle, but needs to know that one exists. When the operator discards a backup,
+    /// the node overwrites the bundle so that the discarded backup cannot decrypt it.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -255,11 +257,11 @@ impl ShareBundles {
         Ok(ShareBundle::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
     }
 
-    /// Returns status text on whether the operator's older backups still work. They lack the latest key shares, so a node restored from one
-    /// must fetch an encrypted copy (a share bundle) from a peer. The text says how many peers store that copy.
+    /// Returns status text on whether the operator's older backups still work. They work if a peer stores a share bundle, an encrypted copy
+    /// of this node's latest key shares, for the restored node to fetch. The text says how many peers do.
     ///
-    /// `labels` identifies the bundles on this node's disk. Returns `None` if they do not include this node's own bundle for the cluster
-    /// lock `latest`.
+    /// `labels` has the headers of the bundles on this node's disk. Returns `None` if they include none with this node's own shares for the
+    /// cluster lock `latest`.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();

@@ -31,7 +31,7 @@ const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 /// [`MAX_VISIT_BACKOFF`].
 const MAX_VISIT_BACKOFF_IF_RESTORED: Duration = MAX_BACKOFF;
 
-/// The dial timeout for a visit: a short-lived connection to a node that may run a different cluster lock.
+/// The dial timeout for a visit: a short-lived connection to another node, to find out whether either side has an outdated cluster lock.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
@@ -138,11 +138,11 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary libp2p host that dials the `visited` nodes, to find out whether either side has an outdated cluster lock. Logs a
-    /// warning and returns `None` if the host cannot start.
+    /// Starts a temporary libp2p host that dials the nodes in `visited`, to find out whether they or this node have an outdated cluster
+    /// lock. Logs a warning and returns `None` if the host cannot start.
     ///
-    /// A node with a different lock might reject this node's usual libp2p identity, so the host uses a second identity, derived by
-    /// `NodeKey::visitor`.
+    /// A node with a different lock might reject this node's usual libp2p identity, so the host uses a second one, derived by
+    /// `NodeKey::visitor`. Nodes accept that identity from current and past operators, but only for the recovery protocol.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

@@ -107,8 +107,10 @@ pub(super) fn read_ledger(scene: &Scene) -> u8 {
     vote.map_or(0, |vote| small(vote.target.0))
 }
 
-/// Returns the closure with which the crash test writes the fee recipient files. Calling it with `n` simulates a builder registration from
-/// a peer. Every byte of the fee recipient is `n`, so the test can tell which write reached the disk.
+/// Returns a closure that updates the fee recipient files, for the test that kills a process while it writes.
+///
+/// The closure takes a write number `n`, and stores a builder registration whose fee recipient is `[n; 20]`. The test can then tell from
+/// the files which write survived.
 pub(super) fn open_fees(scene: &Scene) -> Change<'_> {
     let membership = Membership::load(&scene.config.membership()).expect("the files are sound");
     let registrations = Registrations::trusted(Vec::new());
@@ -169,8 +171,10 @@ pub(super) fn read_builders(scene: &Scene) -> u8 {
     small(store::builders::read(&scene.data).timestamp)
 }
 
-/// Returns the closure with which the crash test writes the record of who may hold voluntary exit signatures. Calling it with `n` adds a
-/// validator whose public key bytes are all `n`.
+/// Returns a closure that updates the record of who may hold voluntary exit signatures, for the test that kills a process while it writes.
+///
+/// The closure takes a write number `n`, and adds a validator whose public key is `[n; 48]`. The test can then tell from the file which
+/// write survived.
 pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let key = GroupKey(eth::PublicKeyBytes([number; 48]));
@@ -188,8 +192,10 @@ fn pool(scene: &Scene) -> StoredPool {
     StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
-/// Returns the closure with which the crash test stores suggested cluster changes. Calling it with `n` stores a peer's suggestion to use a
-/// builder list with timestamp `n`.
+/// Returns a closure that stores a suggested cluster change on disk, for the test that kills a process while it writes.
+///
+/// The closure takes a write number `n`, and stores a change of the builder list with `n` as its timestamp. The test can then tell from the
+/// files which write survived.
 pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
     let mut stored = pool(scene);
     Box::new(move |number| {

@@ -31,18 +31,17 @@ use crate::joining::{
 /// confirmation.
 const REFUSED: usize = 64;
 
-/// How long the node that creates a cluster keeps running if it cannot ask its own operator to confirm the cluster configuration, for
-/// example because there is nobody to prompt. It then exits with an error.
+/// How long the node that creates a cluster waits before it exits with an error, if it cannot ask its own operator to confirm the cluster
+/// configuration, for example because there is nobody to prompt.
 ///
-/// The invited nodes need this time to fetch the list of nodes, from which they compute the code that operators compare to verify the
-/// configuration.
+/// The delay lets the invited nodes fetch the list of nodes first. They need it to compute the verification code that operators compare.
 const UNDECIDED: Duration = Duration::from_secs(10);
 
 /// How long to wait before shutting down the P2P host, so that a pending response to an invited node can still be sent.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The time within which every running invitee contacts the creator's node at least once, with a request or a new connection. After an
-/// abort, the creator waits this long to hear from all of them.
+/// The longest expected interval between an invited node's requests or connection attempts to the node that creates the cluster. After
+/// cluster setup is aborted, the creating node waits this long to hear from all invited nodes that are running.
 const ROUND: Duration = Duration::from_secs(2);
 
 /// How long a node behind a router waits for the first join request from an invited node before it shows connectivity advice to its
@@ -53,7 +52,7 @@ const SILENCE: Duration = Duration::from_secs(15);
 const TICK: Duration = Duration::from_millis(250);
 
 impl Creator {
-    /// Invites the other operators, and returns when all have joined and confirmed.
+    /// Invites the other operators, and returns when all have joined the new cluster and confirmed its configuration.
     ///
     /// # Errors
     /// Fails if setup was aborted, if it timed out waiting for others, if this node was stopped, or if it cannot listen or write.
@@ -93,13 +92,13 @@ impl Creator {
 enum Admission {
     /// The node is accepted as a member of the new cluster.
     Member,
-    /// The node presented an invitation that another node has already used.
+    /// The node is rejected, because another node has already used its invitation to join the cluster. This aborts the cluster's setup.
     Stranger,
     /// The node cannot join, for the given reason.
     Refused(String),
 }
 
-/// What the creator does next, after it stops serving join requests.
+/// What the node that creates the cluster does next, after it stops serving join requests.
 enum Next {
     /// All operators have confirmed, so the ceremony starts.
     Ceremony,
@@ -116,19 +115,20 @@ struct Gathering<'a> {
     me: Member,
     connection: &'a Connection,
     later_mapping: Option<watch::Receiver<net::Mapping>>,
-    /// The operators that have confirmed the cluster configuration. The creator detects a confirmation when the operator's node connects
-    /// for the ceremony with its own identity key.
+    /// The operators that have confirmed the cluster configuration. An invited node first connects with a temporary key from its
+    /// invitation. It signals confirmation by reconnecting with its own identity key.
     confirmed: BTreeSet<PeerIndex>,
     /// Receives whether this node's operator accepts the cluster configuration. Set while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators last shown to the user as being waited for. The flag is true if they had yet to confirm, and false if they had yet to
-    /// join.
+    /// The operators last shown to the user as being waited for. The flag is true if they had yet to confirm the cluster configuration, and
+    /// false if they had yet to join the cluster.
     shown: Option<(bool, Vec<PeerIndex>)>,
-    /// The operators that were sent the final state: either the full node list, or the reason why setup was aborted.
+    /// The invited operators that were sent the outcome of their join request: either the list of all the cluster's nodes, or the reason
+    /// why setup was aborted.
     informed: BTreeSet<PeerIndex>,
     last_informed: Instant,
-    /// Operators that need no further notice that setup was aborted. Either their node acknowledged the abort by leaving the key ceremony,
-    /// or they were notified before this node restarted.
+    /// Operators that need no further notice that cluster setup was aborted. An operator is added when its node acknowledges the abort by
+    /// leaving the key ceremony. After a restart, the set starts with the operators that the previous run had notified.
     called_off: BTreeSet<PeerIndex>,
     /// The deadline for all operators to confirm the cluster configuration. Set once all have joined.
     confirmed_by: Option<Instant>,
@@ -288,15 +288,12 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// Performs one step of notifying the other operators that setup was aborted. Operators that are still joining learn it from the
-    /// response to their next request. Those that are already waiting in the key ceremony must be told separately.
+    /// Decides what to do next while notifying the other operators that setup was aborted. Call it repeatedly until it returns an error.
     ///
-    /// Returns:
-    ///
-    /// - `None`, to keep serving join requests.
-    /// - `Next::CallOff`, to interrupt that and tell the operators in the key ceremony. If others are still uninformed, they first get two
-    ///   seconds (`ROUND`) from `began` to make a request.
-    /// - An error that ends the setup, once all have been notified, time has run out, or `is_stopped` is true.
+    /// - `Ok(None)`: keep serving join requests. Operators that are still joining learn of the abort from the responses.
+    /// - `Next::CallOff`: pause serving, and notify the operators that are already waiting in the key ceremony. If operators that are still
+    ///   joining have yet to be told, this is delayed until two seconds (`ROUND`) after `began`.
+    /// - An error: end the setup, because all have been notified, time has run out, or `is_stopped` is true.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,
@@ -380,8 +377,8 @@ impl Gathering<'_> {
         self.creator.saved.stopped = Some(why);
     }
 
-    /// If `peer` is the identity of an invited operator's node, records that this operator has confirmed the cluster configuration. Until
-    /// it has, its node connects with the invitation's key instead of its identity key.
+    /// If `peer` is the identity of an invited operator's node, records that this operator has confirmed the cluster configuration. An
+    /// invited node switches from the invitation's key to its own identity key only after its operator has confirmed.
     fn note_confirmation(&mut self, peer: &PeerId) {
         let is_its_key =
             |invitee: &InvitedOperator| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
@@ -430,7 +427,7 @@ impl Gathering<'_> {
         Ok(())
     }
 
-    /// Decides whether to admit a node. The admission is saved to disk before the node gets its response.
+    /// Decides whether to admit the requesting node to the new cluster. The admission is saved to disk before the node gets its response.
     fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
         let (member, record) = match request.member.read() {
             Ok(read) => read,

@@ -94,8 +94,8 @@ impl Inviter {
         }
     }
 
-    /// Lets the holder of the current invitation connect, and responds to its requests. Returns when the invitation has ended or has been
-    /// replaced.
+    /// Lets the new operator who holds this node's current invitation to the cluster connect, and responds to their requests. Returns when
+    /// the invitation is deleted or replaced, or has expired and is no longer needed.
     async fn serve_one(&self, stored: &mut StoredPool, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
@@ -192,15 +192,16 @@ impl Inviter {
         Ok(())
     }
 
-    /// Adds this node's addresses and relays to the stored invitation for a new operator, unless that was already done, and returns the
-    /// invitation.
+    /// Adds this node's addresses and relays to the invitation for a new operator, unless that was already done. Saves the invitation and
+    /// returns it. `found` is the invitation as the caller last read it from disk.
     ///
     /// Returns `None` in these cases:
     ///
     /// - The node has no address or relay at which the new operator could reach it.
-    /// - Another process has locked `stored`, or `found` is no longer the stored invitation.
-    /// - The invitation has expired, in which case it is deleted. It does not expire while the change that adds its operator is open,
-    ///   agreed or done.
+    /// - Another process has locked the directory of suggested cluster changes (`stored`).
+    /// - The invitation on disk has been replaced or deleted since the caller read it.
+    /// - The invitation has expired, in which case it is deleted. An invitation that has been used stays valid while the operator's
+    ///   addition is pending or has succeeded.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -253,8 +254,9 @@ impl Inviter {
 
 /// Returns true if the node should still respond to join requests that use this invitation.
 ///
-/// Until the invitation expires, the node always responds, so that the joining operator can learn why a suggestion to add them has failed.
-/// After that, it responds only if the suggestion awaits approval, is being applied or has been applied.
+/// Using the invitation creates a suggested cluster change that adds the joining operator. Until the invitation expires, the node always
+/// responds, so that this operator can learn why the change has failed. After that, it responds only if the change awaits approval, is
+/// being applied or has been applied.
 fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
@@ -262,10 +264,13 @@ fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
         || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
-/// Handles a request to join the running cluster. For the first node that uses the invitation, suggests a cluster change that adds this
-/// node. Any other node is rejected. `declines` means that the joining operator has declined, so the suggested change is withdrawn.
+/// Handles a request from `member` to join the running cluster with the invitation `served`. Returns the response to send, which may be a
+/// rejection.
 ///
-/// Returns `None` if another process has locked `stored`, or if the invitation is gone.
+/// For the first node that uses the invitation, this suggests a cluster change that adds it. Any other node is rejected. `declines` means
+/// that the joining operator has backed out, so the change is withdrawn.
+///
+/// Returns `None` if another process has locked `stored`, the on-disk pool of suggested changes, or if the invitation is gone.
 fn admit(
     stored: &mut StoredPool,
     served: &PendingInvitation,

@@ -57,12 +57,13 @@ pub(super) struct JoinResponse {
     /// approvals.
     #[serde(rename = "statements")]
     pub(super) messages: Vec<SignedMessage>,
-    /// The peers' addresses, as (operator index, address) pairs.
+    /// The addresses of the cluster's existing nodes that the inviting node knows, as (operator index, address) pairs. Each address is
+    /// `host:port` or a multiaddr.
     pub(super) peers: Vec<(u8, String)>,
     /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// Whether the inviting node has a list of who was given signatures of the validators' voluntary exits. If so, the joining node can
-    /// download it as [`Document::ExitRecord`].
+    /// Whether the inviting node has an exit record, which lists who has received voluntary exit signatures and so may be able to exit the
+    /// validators. If so, the joining node can download it as [`Document::ExitRecord`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_exit_record: bool,
 }

@@ -29,10 +29,11 @@ use crate::joining::{Connection, FAREWELL, Invitation, InvitationError, failed, 
 /// The interval between requests to the inviting node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the inviting node may be unresponsive before the operator is warned.
+/// How long the cluster node that issued the invitation may be unresponsive before the joining operator is warned.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Maximum size of a fetched document. It equals the size limit of a cluster lock.
+/// Maximum size of a document, such as the cluster lock or the fee recipient overrides, that is downloaded from the inviting node. It
+/// equals the size limit of a cluster lock.
 const DOCUMENT_BYTES: usize = 256 << 20;
 
 /// The state of an operator who is joining a running cluster. The invitation and the operator's progress are saved on disk, so they survive
@@ -64,7 +65,8 @@ pub struct Admission {
     pool: SuggestionPool,
 }
 
-/// A joining node's connection to the node that invited it. Also remembers the last status message that was shown to the operator.
+/// The connection from a new operator's node to the node that invited it into the running cluster. Also remembers the last status message
+/// that was shown to the new operator.
 struct Call {
     host: Host,
     places: String,
@@ -119,8 +121,8 @@ impl Newcomer {
         saved::remove(&self.directory.join(names::NEWCOMER))
     }
 
-    /// Fetches the cluster lock that the invitation refers to, without consuming the invitation. `report` shows the operator what the node
-    /// is waiting for.
+    /// Fetches the cluster lock that the invitation refers to. This does not ask to join yet, so the single-use invitation is not used up.
+    /// `report` shows the operator what the node is waiting for.
     ///
     /// # Errors
     /// The invitation has expired, the lock is invalid or does not match the invitation, or the directory cannot be written.
@@ -221,7 +223,8 @@ impl Newcomer {
         self.invitation.relays.iter().chain(own).cloned().collect()
     }
 
-    /// Builds the host configuration for talking to the inviting node. It does not listen, so that the port stays free for the ceremony.
+    /// Builds the P2P configuration for connecting to the node that issued the invitation. It has no listen address, so that this node's
+    /// P2P port stays free for the key ceremony that follows.
     fn network(&self, connection: &Connection) -> Result<HostConfig, Error> {
         let key = self.invitation.key();
         let Invitation { creator: first, addresses, .. } = &self.invitation;
@@ -326,11 +329,12 @@ impl Admission {
         self.newcomer.end(why)
     }
 
-    /// Asks to join the cluster, which makes the inviting node suggest a cluster change that adds this node. Polls the state of that
-    /// suggestion until `is_reached` returns true. The future can be cancelled at any time.
+    /// Asks to join the cluster, which makes the inviting node suggest a cluster change that adds this node. Polls the state of that change
+    /// until `is_reached` returns true. The future can be cancelled at any time.
     ///
     /// # Errors
-    /// The suggestion has ended, the inviting node rejects this node or contradicts itself, or the directory cannot be written.
+    /// Fails if the change is closed without being applied, or if the directory cannot be written. Also fails if the inviting node rejects
+    /// this node, sends an invalid message, or switches to a different change.
     pub async fn follow(&mut self, is_reached: impl Fn(State) -> bool) -> Result<Entry, Error> {
         loop {
             match self.suggestion().cloned() {
@@ -375,8 +379,8 @@ impl Admission {
         }
     }
 
-    /// Returns the addresses of the existing operators that remain in the cluster after this node joins, and the P2P relays to use. The
-    /// addresses are labelled with operator indices from the current cluster lock, which stay the same when an operator joins.
+    /// Returns the existing operators' addresses, and the P2P relays to use. If this node replaces an operator, that operator is left out.
+    /// The addresses are labelled with operator indices from the current cluster lock, which stay the same when an operator joins.
     pub fn peers(&self, connection: &Connection) -> (Vec<PeerAddress>, Vec<RelaySource>) {
         let Newcomer { invitation, saved, .. } = &self.newcomer;
         let inviter = self.inviter().0;
@@ -448,8 +452,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Stops warning that the inviting node is unresponsive. The warning is redundant during the key ceremony, which reports missing
-    /// operators itself.
+    /// Stops warning that the cluster node which issued the invitation is unresponsive. The warning is redundant during the key ceremony,
+    /// which reports missing operators itself.
     pub fn fall_silent(&mut self) {
         self.call.report = |_| {};
     }

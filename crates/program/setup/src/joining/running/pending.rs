@@ -1,5 +1,5 @@
-//! The file that stores an invitation to join a running cluster. `phalanx suggest` creates the file. The running node then adds its own
-//! network addresses, and handles the join requests that use the invitation.
+//! The file that stores an invitation for a new operator to join a running cluster. `phalanx suggest` creates the file on an existing
+//! operator's node. That node then adds its own network addresses to the invitation, and handles the join requests that use it.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -37,7 +37,8 @@ pub struct PendingInvitation {
     /// it. `None` if there is no such problem.
     #[serde(rename = "obstacle")]
     pub blocker: Option<String>,
-    /// The ID of the suggested cluster change that adds the joining operator. Set once the invitation has been used.
+    /// The ID of the proposal to add the joining operator, which the existing operators must approve. `None` until the invitation has been
+    /// used.
     pub suggestion: Option<Id>,
 }
 
@@ -98,8 +99,8 @@ impl PendingInvitation {
         saved::remove(&path(stored))
     }
 
-    /// Returns the cluster change that using this invitation would suggest: adding an operator, or replacing one. The joining operator is a
-    /// placeholder, so that the change can be validated before anyone joins.
+    /// Returns an example of the cluster change that this invitation leads to: adding an operator, or replacing one. It uses a placeholder
+    /// for the joining operator, so that the change can be validated before anyone joins.
     pub fn example(&self, inviter: &NodePublicKey) -> Content {
         let record = Enr::new(&self.key(inviter), None, None).to_string();
         self.content(Newcomer { record, addresses: Vec::new() })

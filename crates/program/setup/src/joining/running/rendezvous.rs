@@ -32,13 +32,15 @@ const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// After this node starts to relay for a joining node, the peer that invited it must wait this long before naming a different one.
+/// A peer that invites a new operator can ask this node to relay traffic for that operator's node, the *guest*. This is the minimum time
+/// before the same peer may replace its guest with another.
 ///
-/// Only a few joining nodes can be admitted at once, and a replaced one still counts for a moment. A peer that switched faster could
-/// therefore use up the limit.
+/// Only a few guests can be admitted at once, and a replaced guest still counts for a moment. A peer that switched faster could therefore
+/// use up the limit.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
-/// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
+/// Maximum number of cluster peers that an invitation to join the cluster lists as relays, through which the invited node can reach this
+/// one. Each makes the invitation longer.
 const MAX_RENDEZVOUS_POINTS: usize = 2;
 
 /// Returns the configuration for a `net::Host` that talks to `peers` without opening a port. Its traffic is multiplexed over the running
@@ -138,8 +140,11 @@ impl Rendezvous {
         Some(())
     }
 
-    /// Requests that peers act as relays for `guest`, the key of an invited node. Returns the addresses of those that agree, to be listed
-    /// in the invitation. Private addresses are included only if `takes_private` is set, which means that the guest has no other route.
+    /// Asks cluster peers to relay connections from an invited node, whose public key is `guest`. Returns the addresses of peers that
+    /// agree, to be listed in the invitation.
+    ///
+    /// Peers with a private network address are asked only if `takes_private` is set. Set it if the invited node has no other way to reach
+    /// this node.
     pub(super) async fn find(
         &self,
         guest: &NodePublicKey,
