@@ -299,7 +299,8 @@ pub enum Age {
 /// What is known about one node of the cluster, which may be this node or a peer.
 #[derive(Clone, Debug, Default)]
 pub struct NodeFacts {
-    /// The display name of the node's operator, including the nickname.
+    /// The display name of the node's operator: its position, followed by its nickname and peer name, such as `operator 3 (dana,
+    /// grand-banner)`.
     pub operator: String,
     /// How long the node has been running.
     pub age: Age,

@@ -58,10 +58,11 @@ pub struct DoppelgangerCheck {
     /// A node restored from a backup verifies such samples against the public key shares in its cluster lock. A valid signature shows that
     /// the peer still uses the same set of key shares as the backup.
     sampled: BTreeMap<PeerIndex, Slot>,
-    /// For each peer, the latest epoch in which one of its partial signatures verified against the public key share in this node's cluster
-    /// lock. That shows that no resharing has moved the peer to newer key shares than this node's.
+    /// For each peer, the latest epoch in which one of its partial signatures verified against this node's cluster lock. The peer then had
+    /// key shares from the same lock.
     ///
-    /// A node restored from a backup ends its doppelganger check once a signing threshold of peers have shown this in the same epoch.
+    /// After a restore from a backup, the doppelganger check must rule out that the cluster now signs with newer key shares. It ends once a
+    /// signing threshold of peers have signed with this lock's shares in one epoch.
     verified: BTreeMap<PeerIndex, Epoch>,
     /// The peers that may be about to switch to new key shares.
     ///

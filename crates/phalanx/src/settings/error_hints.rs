@@ -94,7 +94,8 @@ impl Settings {
         if place.is_vacant { Some(place.no_node().to_string()) } else { None }
     }
 
-    /// Returns the error to show when `phalanx up` is run without a beacon node in a directory that has no node.
+    /// Returns the error to show when `phalanx up` is run without `--beacon-node`, and no Phalanx node has been set up in the data
+    /// directory. Returns `None` for any other usage error.
     pub(crate) fn missing_node_to_set_up(&self, usage: &clap::Error) -> Option<Explanation> {
         let place = self.place()?;
         if !place.is_vacant || !self.follows(Rule::SetsUpNode) || !self.lacks_beacon_node(usage) {

@@ -380,8 +380,9 @@ impl Changes<'_> {
 
     /// Marks the cluster change `id`, which removes this node's operator, as done after its key ceremony.
     ///
-    /// Also signs a report for the peers that the change has happened. Proving a change takes reports from several operators, and those who
-    /// remain may not be enough. The report is skipped if `last_epoch`, the last epoch in which the old key shares may sign, is unknown.
+    /// Also signs a report that the change has happened. A node that missed the change needs such reports from several operators as proof,
+    /// and too few operators may remain to provide them. No report is signed if `last_epoch`, the last epoch in which the old key shares
+    /// may sign, is unknown.
     fn finish_as_leaving_operator(
         &mut self,
         id: Id,

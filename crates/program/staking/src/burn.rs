@@ -80,7 +80,8 @@ pub fn check_validators(chain: Version, validators: &[ValidatorAddresses]) -> Re
     Ok(validator_warnings(chain, validators))
 }
 
-/// Returns warnings about these validators' burn addresses and wrong Lido fee recipients. Unlike `check_validators`, it never fails.
+/// Returns warnings about withdrawal addresses and fee recipients from which funds can never be recovered. Also warns if a Lido validator's
+/// fees do not go to Lido's rewards vault, or if another validator's fees go to a Lido vault. Unlike `check_validators`, it never fails.
 pub fn validator_warnings(chain: Version, validators: &[ValidatorAddresses]) -> Vec<String> {
     let pairs = validators.iter().map(|one| {
         (one.withdrawal.address().unwrap_or_default(), one.fee_recipient.address().unwrap_or_default())

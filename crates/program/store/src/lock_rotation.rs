@@ -397,9 +397,11 @@ pub fn last_old_epoch(history: &Path) -> Result<Option<Epoch>, Error> {
     Ok(votes.map(|vote| vote.target_epoch).max())
 }
 
-/// A file which shows that the node's key shares from a resharing have never signed, and records the epoch after which they may. Such
-/// shares have no signatures to lose, so the node can skip its startup check for an outdated slashing protection database. The node deletes
-/// the file before it signs with them.
+/// A marker file which shows that the node has not yet signed anything with the key shares from a resharing. The file also records the last
+/// epoch of the old key shares.
+///
+/// The slashing protection database cannot be missing signatures by shares that have never signed, so the node can skip its startup check
+/// for an outdated database. The node deletes the file before its first signature with the new shares.
 #[derive(Clone, Debug)]
 pub struct UnusedSharesMarker(PathBuf);
 

@@ -157,12 +157,12 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Chooses the chain configuration to use at startup. `main` holds the beacon nodes' configurations, the preferred one first. Returns
-    /// `None` if none of them matches this chain.
+    /// Chooses the chain configuration to use at startup, in the epoch `present`. `main` holds each beacon node's configuration, if known,
+    /// with the preferred one first. Returns `None` if none of them matches this chain.
     ///
-    /// `KnownChain::follow` keeps the stored schedule of past forks as long as any beacon node agrees with it. This makes one exception,
-    /// because the stored schedule may lack a fork that has already activated. If the preferred beacon node has all the stored forks plus
-    /// one that this release supports, its schedule wins.
+    /// The stored fork schedule may lack a fork that activated while the node was stopped. So if the preferred beacon node has all the
+    /// stored forks plus one that this release supports, its schedule wins. Otherwise `KnownChain::follow` decides, which keeps the stored
+    /// schedule of past forks as long as any beacon node agrees with it.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()

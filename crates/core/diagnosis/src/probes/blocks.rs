@@ -22,8 +22,8 @@ const FULL_KIB_GLOAS: u64 = 256;
 /// Under Charon's protocol, a node sends the full block to each peer about this many times.
 const CHARON_COPIES: u64 = 3;
 
-/// The properties of this node's network links (lines) to its peers: the number of cluster nodes, the round-trip time and the upload
-/// bandwidth.
+/// The inputs for estimating how long it takes to send a block to all peers: the cluster's size, the worst round-trip time, and this node's
+/// upload bandwidth.
 #[derive(Clone, Copy)]
 struct Lines {
     nodes: usize,

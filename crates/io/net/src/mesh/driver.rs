@@ -418,8 +418,8 @@ impl Driver {
         metrics::Peer { peer: self.members.name(peer).to_owned() }
     }
 
-    /// Chooses the connection on which to send messages to the peer. If earlier messages may have been lost, also assigns the peer a new
-    /// session number, which makes senders retry.
+    /// Chooses the connection on which to send messages to the peer. If earlier messages may have been lost, also increases a counter for
+    /// that peer, its session number. This node's sending tasks watch the counter, and retry their messages when it changes.
     pub(super) fn choose_connection(&mut self, peer: PeerIndex) {
         let Some(id) = self.members.id(peer) else { return };
         let Some(links) = self.connections.get_mut(&peer) else { return };

@@ -1,7 +1,8 @@
-//! Finds the operators who have approved an exit from `phalanx suggest exit`. Approving it with `phalanx approve` also signs the exit with
-//! the operator's key share.
+//! Finds the operators who have approved each exit that was suggested with `phalanx suggest exit`. An operator's approval also signs the
+//! exit with that operator's key share.
 //!
-//! These signatures bypass the node's duty engine, which tracks other partial exits. So `phalanx exit list` reads them here.
+//! The node's duty engine, which tracks all other partial exits, never sees these signatures. So `phalanx exit list` uses this module to
+//! read the approvals from the data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -141,8 +141,10 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives the new cluster lock instead of switching to it, because it is already outdated. That happens if the lock only adds
-    /// validators, and so keeps the existing key shares, but a resharing has since replaced those shares.
+    /// Archives a pending cluster lock that the caller has found to be outdated, instead of switching to it.
+    ///
+    /// Such a lock only added validators, and kept the existing key shares. Before this node could switch to it, the other nodes went on to
+    /// replace those shares in a resharing.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;

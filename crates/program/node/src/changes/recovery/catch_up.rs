@@ -252,8 +252,8 @@ impl CatchUp {
     }
 }
 
-/// Downloads a cluster lock file from a peer, in chunks. `label`, the header of an encrypted copy of this node's key shares, gives the
-/// lock's hash and size.
+/// Downloads a cluster lock file in chunks, by sending requests to the peer `recipient`. It is the lock for the key shares that this node
+/// is recovering. `label` is the header of the encrypted copy of those shares, and gives the lock's hash and size.
 async fn download_lock(recipient: Recipient<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
     // The peer's copy of the lock may be formatted differently, so accept up to twice the size given in the bundle's label.
     let max_bytes = label.lock_bytes.saturating_mul(2);
