@@ -7,7 +7,7 @@ use cluster::GroupKey;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
 
-use crate::node_state::NodeState;
+use crate::node_state::{NodeState, Phase};
 use crate::replacement::{LockSummary, ReplacementProofs, SharesTag};
 use crate::share_bundle::{Generation, Label, RecoveryKeys};
 
@@ -149,4 +149,38 @@ pub struct Operator {
     pub is_unable: bool,
     /// The latest epoch for which this operator's node has sent partial attestations.
     pub attested_in: Option<Epoch>,
+}
+
+/// Returns a hash that identifies the set of key shares that the peer uses, if it is not the set in this node's cluster lock.
+///
+/// After a resharing with `phalanx edit`, an operator may run two nodes, one with the old shares and one with the new. The new set
+/// (`peer.second_shares`) is returned only if this node missed that resharing. If it took part, the second node is expected, and is
+/// ignored.
+pub(super) fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
+    if peer.other_shares.is_some() {
+        return peer.other_shares;
+    }
+    // Every participant in a change stores an expiry for its old shares. If the peer has one and we do not, we missed the change.
+    let has_peer_stored_expiry = peer.has_promised;
+    let have_we_stored_expiry = disk.promised.is_some();
+    let have_we_missed_change = has_peer_stored_expiry && !have_we_stored_expiry;
+    if have_we_missed_change { peer.second_shares } else { None }
+}
+
+/// Whether the data directory shows that a new cluster lock is waiting to replace the current one, but the new lock could not be read.
+pub(super) fn is_next_lock_unreadable(disk: &Disk) -> bool {
+    let expects_next_lock =
+        matches!(disk.node_state.phase, Phase::NextLock | Phase::RecoveredLock | Phase::Switching);
+    expects_next_lock && disk.next.is_none()
+}
+
+/// If a resharing has given this node new key shares that are not in use yet, returns the epoch after which they replace the current ones.
+/// Returns `None` otherwise.
+pub(super) fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
+    if is_next_lock_unreadable(facts.disk) {
+        // The next lock cannot be read, so take the old shares' last epoch from the operators' reports (`proofs`). If the reports give no
+        // epoch, use the last epoch that the ledger has stored (`promised`).
+        return facts.proofs.last_epoch().or(facts.disk.promised);
+    }
+    facts.disk.next.as_ref()?.last_epoch
 }
