@@ -521,8 +521,10 @@ pub(crate) struct Testnet {
 }
 
 impl Testnet {
-    /// Rejects a custom network without a genesis time. New validators get builder registrations with a timestamp, and MEV relays reject
-    /// one from before genesis.
+    /// Fails if a custom network is given without a genesis time.
+    ///
+    /// A new validator's builder registration uses the genesis time as its timestamp. Without the flag, the timestamp would be 0. MEV
+    /// relays would then reject the registration for being older than the chain.
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),

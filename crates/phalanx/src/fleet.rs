@@ -47,8 +47,8 @@ impl Ports {
         self.0
     }
 
-    /// Returns the set of three node ports (P2P, monitoring and validator API) to which `port` belongs. Returns `None` if `port` is not one
-    /// that is ever assigned to a node automatically.
+    /// Returns the set of node ports that contains `port`. For example, 22007 belongs to the set 21007 (P2P), 22007 (monitoring) and 23007
+    /// (validator API). Returns `None` if `port` is never assigned automatically.
     pub(crate) fn around(port: u16) -> Option<Ports> {
         if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
     }

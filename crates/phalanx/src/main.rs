@@ -116,7 +116,10 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
     if is_final { ExitCode::from(NEEDS_OPERATOR) } else { ExitCode::FAILURE }
 }
 
-/// Prints a clap usage error, normally in clap's own layout with the usage text, and returns the exit code.
+/// Prints a command-line usage error, and returns the exit code.
+///
+/// Most errors keep clap's layout, with the usage text. Phalanx prints its own explanation instead if a first `phalanx up` lacks a beacon
+/// node, or if `phalanx config check` finds a missing or invalid setting.
 fn end_with_usage(usage: &clap::Error, settings: &Settings) -> ExitCode {
     let mut error = Explanation::new(settings::in_short(usage));
     error.help_lines.extend(settings.help_for_missing_beacon_node(usage));

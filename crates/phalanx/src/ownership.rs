@@ -71,7 +71,8 @@ pub(crate) fn nearest_user(path: &Path) -> Option<u32> {
     std::path::absolute(path).ok()?.ancestors().find_map(owner).map(|owner| owner.uid())
 }
 
-/// Returns a directory's metadata, for its owner and group, or `None` if root owns it.
+/// Returns the metadata of a directory that belongs to a user other than root. Callers read the user and group IDs from it. Returns `None`
+/// if root owns the directory, or if the metadata cannot be read.
 fn owner(directory: &Path) -> Option<Metadata> {
     directory.metadata().ok().filter(|directory| directory.uid() != 0)
 }

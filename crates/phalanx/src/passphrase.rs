@@ -189,7 +189,10 @@ pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     Ok(passphrase)
 }
 
-/// Passes the cached passphrase, if any, through a pipe to the program that will replace this process and could not otherwise obtain it.
+/// Passes the cached keystore passphrase, if any, to the process that `command` will start.
+///
+/// A node restarts itself with `exec`. The new process cannot read the passphrase again from a one-time source, such as the terminal
+/// prompt. So this writes the passphrase into a pipe that the new process inherits.
 pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()> {
     command.env_remove(PIPE);
     let Some(passphrase) = kept().clone() else { return Ok(()) };

@@ -168,10 +168,11 @@ pub(crate) struct Settings {
     /// The names of the flags that this start of the node has to move from `last-start.toml` into `phalanx.toml`. Release 0.7.0 remembered
     /// these flags between starts, so they are moved to keep them in effect after an upgrade.
     unmigrated: BTreeSet<String>,
-    /// Settings from `phalanx.toml` that are held back until all flags, environment variables and config files have been read.
+    /// Lines of `phalanx.toml` that have been read, but may no longer be valid. They are checked and applied once all other settings are
+    /// known.
     ///
-    /// They are flags that Phalanx 0.7.0 remembered between starts, and that the upgrade moved into that file. Each applies only while
-    /// related settings are unchanged. For example, `beacon-node-headers` applies only to the same beacon nodes.
+    /// These lines were generated from flags that Phalanx 0.7.0 remembered between starts, and each depends on other settings. For example,
+    /// `beacon-node-headers` may contain an API key, so it must not apply if the beacon nodes have changed since the line was written.
     deferred: Vec<Deferred>,
     /// The settings whose lines in `phalanx.toml` should be commented out, because they no longer apply. For example, `beacon-node-headers`
     /// stops applying when the operator switches to other beacon nodes.
@@ -271,11 +272,11 @@ impl Settings {
         Ok(())
     }
 
-    /// Prepares `command` for parsing the merged command line, in which environment variables and config file settings have already been
-    /// turned into flags.
+    /// Prepares `command` for parsing a command line in which environment variables and config file settings have already been turned into
+    /// flags. `below` is the path of subcommand names from `command` to the one being run.
     ///
-    /// It stops clap from reading the environment itself. It also removes the flags from the usage line, where the added ones would look
-    /// required. `below` is the path of subcommand names from `command` to the one being run.
+    /// clap is told not to read the environment again. The usage line is also shortened to `[OPTIONS]`. In an error, clap would otherwise
+    /// list the flags that were passed, including those that the user never typed, as if they were required.
     fn parser(&self, command: Command, below: &[&str]) -> Command {
         let command = command.mut_args(|flag| flag.env(None::<&str>));
         match below.split_first() {
@@ -370,8 +371,8 @@ impl Settings {
         run.chain(self.program.get_arguments()).any(|flag| is_named(flag, name))
     }
 
-    /// Returns true if the command takes a node's whole configuration, meaning all flags of `phalanx run`. Only such commands have
-    /// `--trust-ledger`, so that flag serves as the test.
+    /// Returns true if the subcommand being run takes all the flags of `phalanx run`, as `phalanx up` does. The test is whether it has
+    /// `--trust-ledger`, which no other kind of subcommand has.
     fn describes_node(&self) -> bool {
         self.flag("trust-ledger").is_some()
     }

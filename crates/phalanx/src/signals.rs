@@ -61,8 +61,11 @@ pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
     Ok(mark)
 }
 
-/// Keeps a service running after SIGHUP, which log rotation tools send. The logger reopens its file by itself. If the signal means that the
-/// terminal has closed, the process stops as on SIGTERM, because a node must not keep signing unnoticed.
+/// Makes this process survive SIGHUP, which log rotation tools send. The logger reopens its file by itself.
+///
+/// A closing terminal also sends SIGHUP, and a node must not keep signing unnoticed. So if the process's terminal is gone within two
+/// seconds of the signal, the process stops as on SIGTERM. That check is skipped if the process started without a terminal, or with SIGHUP
+/// ignored, as under `nohup`.
 pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     // SAFETY: no handler is installed, and the call touches no memory.
     let was_ignored = unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) } == libc::SIG_IGN;

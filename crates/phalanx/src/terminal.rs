@@ -101,9 +101,11 @@ pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
     }
 }
 
-/// Returns true if a person may be typing at the terminal `keyboard`. That is assumed if it is the process's controlling terminal, or if
-/// stdout or stderr is a terminal, so that someone could see a prompt. Otherwise `keyboard` is taken to be a pseudo-terminal that a script
-/// uses to supply input.
+/// Returns true if a person, rather than a script, may be typing at the terminal `keyboard`. A script can supply input through a
+/// pseudo-terminal.
+///
+/// A person is assumed if `keyboard` is the process's controlling terminal. A person is also assumed if stdout or stderr is a terminal,
+/// because someone could then see a prompt.
 #[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
     // SAFETY: the call touches no memory.

@@ -16,10 +16,10 @@
 //!  verify_batch      verifies many signatures in one check
 //!  decode_keys       decodes many public keys, with one subgroup check for all keys
 //!  decode_sharings   decodes many validators' keys, and checks that each validator's share keys match its group key
-//!  aggregate         adds signatures without weights, as the cluster lock requires
+//!  aggregate         adds signatures together (ordinary BLS aggregation)
 //! ```
 //!
-//! **Never here:** this crate uses no Ethereum types, and no clock, socket, disk or thread. A root is just 32 bytes, and callers supply all
+//! **Never here (out of scope):** Ethereum types, clocks, sockets, disks and threads. A root is just 32 bytes, and callers supply all
 //! randomness, as bytes or as a seed.
 //!
 //! **Glossary.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made

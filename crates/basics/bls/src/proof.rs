@@ -83,8 +83,9 @@ fn formula_for_nonce(commitment: &Commitment, proof: &Proof) -> TwoTermSum {
     }
 }
 
-/// Computes the proof's challenge. `constant` is the public key of the dealer's secret, and `nonce` is the public key of the proof's
-/// one-time secret.
+/// Computes the challenge for a Schnorr proof that `dealer` knows the constant term of its secret polynomial.
+///
+/// `constant` is the public key of that term. `nonce` is the public key of the proof's one-time secret.
 fn challenge(dealer: ShareIndex, constant: &PublicKey, nonce: &PublicKey) -> Scalar {
     // The hashed message has one byte for a context, which is always zero.
     const CONTEXT: u8 = 0;

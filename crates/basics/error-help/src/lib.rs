@@ -1,9 +1,12 @@
-//! An error type that carries a cause, help lines for the operator, and what failed, such as a file or a listening port.
+//! An error type, [`Explanation`], that keeps an error's cause separate from the advice on how to fix it.
 //!
-//! An error stays an [`Explanation`] until it is displayed. The terminal prints each piece of advice on its own `help:` line, while logs,
-//! alerts and tables use a single line. No code parses that text: a caller that acts on an error matches on its type, or on [`About`].
+//! The two parts are joined only for display. The terminal prints each piece of advice on its own `help:` line, while logs, alerts and
+//! tables use a single line.
 //!
-//! Never here: the text of specific errors, or code that prints them. Both belong in other crates.
+//! No code parses that text. A caller that must react to an error matches on the error's type, or on its [`About`] tag, which identifies
+//! cases such as an unusable file or a port in use.
+//!
+//! Never here (out of scope for this crate): the text of specific errors, and the code that prints them.
 
 #![forbid(unsafe_code)]
 
@@ -12,7 +15,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// An error that provides its cause and its help lines separately. Its `Display` output is that of its explanation.
+/// An error that can tell the operator what went wrong and, separately, how to fix it. The error's `Display` output should be the same as
+/// that of `self.explain()`, which puts both parts on one line.
 pub trait Explain {
     /// Returns the error's cause and help lines.
     fn explain(&self) -> Explanation;
@@ -31,7 +35,8 @@ pub struct Explanation {
     pub about: Box<About>,
 }
 
-/// The subject of a failure. Callers match on it to choose an exit code or to add more specific help.
+/// A machine-readable tag for what went wrong, such as an unusable file or a port that is already in use. Callers match on the tag to
+/// choose an exit code or to add more specific help.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum About {
     /// The error is about the file or directory at this path, which cannot be used.

@@ -80,7 +80,8 @@ pub struct BuilderEntry {
     pub builder_boost_factor: u64,
 }
 
-/// Notifies a builder ahead of a slot that the proposer will request a payload (`BuilderPreferencesEntry` in the Beacon API).
+/// A proposer's advance notice that it will ask a builder for a payload (`BuilderPreferencesEntry` in the Beacon API). The one preference
+/// in the notice is the largest payment that the proposer trusts the builder to make.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]

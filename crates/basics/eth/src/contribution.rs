@@ -5,7 +5,8 @@ use crate::of_preset::{OfPreset, either, of_preset};
 use crate::{DecodeError, Preset, Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
 
 of_preset! {
-    /// The aggregated signatures of one sync subcommittee. The type hides the preset, which determines its size.
+    /// The aggregated signatures of one sync subcommittee. Subcommittees differ in size between the mainnet and minimal presets, so this
+    /// type wraps the container of either preset.
     SyncCommitteeContribution = sync
 }
 

@@ -18,10 +18,12 @@ pub enum DecodeError {
     /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
-    /// A locally built block was stripped of its execution payload for the cluster's consensus, and its payload metadata
-    /// (`EnvelopeSummary`) is wrong for the fork.
+    /// A cluster node sent a block without its payload and claimed to hold that payload, but the claim is inconsistent. One of these
+    /// applies:
     ///
-    /// From Gloas on, the metadata is required, and the block must be self-built. Before Gloas, the metadata must be absent.
+    /// - A Gloas block commits to an external builder's payload.
+    /// - A Gloas block came without the payload's metadata (`EnvelopeSummary`).
+    /// - A block from before Gloas came with such metadata.
     #[error("the block does not match its payload metadata")]
     NotOwnPayload,
     /// A value exceeds a size limit of the chain's preset.

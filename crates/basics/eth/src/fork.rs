@@ -112,7 +112,7 @@ impl Fork {
         if self < Fork::Gloas { 1 } else { 2 }
     }
 
-    /// The containers that the fork uses for attestations and aggregates.
+    /// Returns which format the fork uses for attestations and aggregates. Fails for forks before Electra, which are not supported.
     pub(crate) fn attestations(self) -> Result<AttestationForm, UnsupportedFork> {
         match self {
             Fork::Phase0 | Fork::Altair | Fork::Bellatrix | Fork::Capella | Fork::Deneb => {

@@ -22,14 +22,14 @@ use crate::{
     Slot, UnsupportedFork, ValidatorIndex,
 };
 
-/// An unsigned block. It stores the SSZ bytes, which are validated once, and is cheap to clone. A proposal has one of three forms:
+/// An unsigned block, stored as SSZ bytes that are validated once. It is cheap to clone. A proposal has one of three forms:
 ///
-/// - Full: it has the payload and blobs (`BlockContents`).
-/// - Blinded by a builder, which keeps the payload.
-/// - [Blinded by the cluster node that built it](Proposal::blind), which keeps the payload.
+/// - Full: the proposal includes the execution payload and blobs (`BlockContents`).
+/// - Blinded by a builder: the builder keeps the payload.
+/// - [Blinded by a cluster node](Proposal::blind): that node's beacon node built the payload, and the cluster node keeps it.
 ///
-/// From Gloas on, a block never contains its payload, but all three forms still exist. A full proposal then stores its self-built payload
-/// next to the block, and a builder's proposal is just the `BeaconBlock`.
+/// From Gloas on, the payload is not part of the block. A full proposal then stores the self-built payload next to the block, and both
+/// blinded forms store just the `BeaconBlock`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
@@ -60,7 +60,10 @@ pub struct ProposalParts {
     pub fee_recipient: Address,
     /// Whether the proposer built the payload itself and has to sign it too (Gloas).
     pub is_self_built: bool,
-    /// Whether the payload that the block commits to can be published. Always true before Gloas, where the payload is part of the block.
+    /// False if nothing shows that anyone can publish the block's execution payload. An example is a self-built Gloas block that arrives
+    /// without its payload, and without a cluster node's claim to hold that payload.
+    ///
+    /// Always true before Gloas, even for blinded blocks.
     pub has_payload: bool,
     /// Whether this proposal includes a self-built execution payload (Gloas), but not that payload's blobs. The blobs are not signed, so
     /// they may stay with the node that built the block.
@@ -258,18 +261,22 @@ impl Proposal {
         self.parts.is_self_built
     }
 
-    /// Whether someone is able to publish the block's execution payload. Only checked from Gloas on, so this is always true for earlier
-    /// forks.
+    /// Whether someone can be expected to publish the block's execution payload. Always true before Gloas.
     ///
-    /// True if the payload is included in this proposal, held by an external builder, or held by the cluster node that built the block.
+    /// From Gloas on, the payload is separate from the block, and the result is true in three cases:
+    ///
+    /// - The proposal is only a block, with an external builder's bid. The builder publishes the payload.
+    /// - The proposal is only a self-built block, and the cluster node that built the block says that it holds the payload.
+    /// - The proposal includes the matching self-built payload. The blobs must be either all included, or all left with the node that built
+    ///   the block.
     pub fn has_payload(&self) -> bool {
         self.parts.has_payload
     }
 
     /// Whether the numbers of blobs and proofs match the block's blob commitments. Their content is not verified.
     ///
-    /// The blobs may also be absent: a builder keeps the blobs of its payload, and from Gloas on they may stay with the node whose beacon
-    /// node built them.
+    /// Also true where blobs are not required: for any blinded proposal, and for a full Gloas proposal with no blobs at all. The blobs then
+    /// stay with whoever built the payload.
     pub fn blobs_fit(&self) -> bool {
         self.parts.blobs_fit
     }
@@ -344,9 +351,9 @@ impl Proposal {
 
     /// Returns the proposal in the form that goes into a `SignedProposal`.
     ///
-    /// - A full Gloas proposal loses its payload, which is published separately.
-    /// - A locally built block whose payload a cluster node has already removed loses its `is_payload_held` flag. It then looks like any
-    ///   other blinded block.
+    /// - A full Gloas proposal becomes a bare block, because its payload is published separately.
+    /// - A block that a cluster node has blinded becomes an ordinary blinded block. The result no longer records that a cluster node holds
+    ///   the payload.
     /// - Any other proposal is unchanged, including a full block before Gloas.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {

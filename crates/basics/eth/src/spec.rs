@@ -59,7 +59,7 @@ pub struct NewerFork {
     "the chain forks to {name} at epoch {epoch}, and this release cannot sign its blocks: upgrade before then"
 )]
 pub struct ForkWithoutBlocks {
-    /// The activation epoch of the fork whose blocks this release cannot sign.
+    /// The epoch at which the fork activates. The fork is too new for this release to sign its blocks.
     pub epoch: Epoch,
     /// The lower-case name of the fork whose blocks this release cannot sign.
     pub name: String,

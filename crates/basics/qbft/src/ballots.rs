@@ -2,7 +2,8 @@
 
 use crate::{FaultKind, Hash, Message, Round};
 
-/// The maximum number of rounds stored per peer. Only a peer's latest rounds can still matter, because it has left the earlier ones.
+/// The maximum number of rounds for which one peer's messages are stored. The limit stops a faulty peer from filling memory with messages
+/// for ever more rounds. The lowest round is dropped first, because the peer has moved on from it.
 pub(crate) const MAX_ROUNDS: usize = 100;
 
 /// The received messages of one kind. Only the first message from each peer in each round is stored.

@@ -3,8 +3,11 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// The minimum time between two round timeouts while `Input::SlowTimer` is on, as a multiple of the normal round length. With one-second
-/// rounds, this is 12 seconds. On a network with a three-second round trip, that is enough for one round to fail and another to finish.
+/// A lower bound on the period of the slow timer (`Input::SlowTimer`), in normal round lengths. With one-second rounds, the bound is 12
+/// seconds.
+///
+/// On a network with a three-second round trip, 12 seconds are enough for one round to fail and be skipped, and for the next round to
+/// finish.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
 /// The configuration of one consensus instance.
@@ -18,11 +21,14 @@ pub struct Config {
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
-    /// Whether to stop a leader from getting two turns in a row, with which it could stall consensus forever.
+    /// Whether to shorten a round if its leader would otherwise get two turns in a row.
     ///
-    /// When a proposal arrives, its round's deadline is extended. Later rounds whose deadlines pass in the meantime are skipped, which can
-    /// bring the rotation back to the same leader. In that case, this setting cuts the extension by one round length, so that another
-    /// leader is next. Round 1 is never cut.
+    /// Rounds have fixed deadlines, but a proposal extends its round. For example, an extended round 3 uses up the time of rounds 4 to 6,
+    /// so round 7 runs next, and then round 15. With four nodes, rounds 3, 7 and 15 have the same leader. That leader could stall consensus
+    /// forever by making a useless proposal in each.
+    ///
+    /// With this setting, the extended round 3 ends one round length earlier. Round 6 then runs next, with a different leader. Round 1 is
+    /// never shortened.
     ///
     /// Nodes need not agree on the setting, because a node also leaves a round once f + 1 others have left it.
     pub shortens_repeated_turns: bool,
@@ -78,11 +84,14 @@ impl Config {
         }
     }
 
-    /// Returns when `round` times out under the timer for slow networks: at the normal deadline of the next round whose number is a
-    /// multiple of a fixed period, or its own if it is one.
+    /// Returns when `round` times out under the timer for slow networks.
     ///
-    /// The period is at least `LEAST_SLOW_ROUNDS`. It is one more than a multiple of the number of nodes, so that each of these long rounds
-    /// has a different leader than the one before.
+    /// The slow timer groups the rounds into periods, and a round lasts until the end of its period. With four nodes and one-second rounds,
+    /// a period is 13 rounds. So round 1 times out after 13 seconds, and the node jumps to round 14, which times out after another 13
+    /// seconds.
+    ///
+    /// A period is longer than `LEAST_SLOW_ROUNDS` rounds. Its length is one more than a multiple of the number of nodes, so that each
+    /// period starts with a new leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

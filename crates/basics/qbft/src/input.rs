@@ -39,19 +39,22 @@ pub enum Input {
         /// True if this node finds the proposed `value` valid and would sign it, and false if it rejects it.
         accept: bool,
     },
-    /// Marks a value as invalid, and stops it from delaying consensus. A leader's proposal normally doubles its round's timeout to leave
-    /// time for voting, even if the value is rejected. A proposal of a dismissed value does not, so the round ends at its normal deadline.
-    /// Accepting or rejecting the value later with [`Input::Verdict`] cancels the dismissal.
+    /// Rejects a value, and also denies extra time to any round in which that value is proposed.
+    ///
+    /// A leader's proposal normally doubles its round's timeout, to leave time for voting. A rejection with [`Input::Verdict`] keeps the
+    /// extra time, which suits a value that this node may yet accept. Use `Dismiss` when waiting would only delay consensus. A later
+    /// `Verdict` on the value replaces the dismissal.
     Dismiss(Hash),
     /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
     /// too, but has no proof to send to others.
     Follow(Hash),
     /// A peer has reconnected, and may have missed messages from this node.
     Connected(PeerIndex),
-    /// Turns the slow timer on or off, for networks that are too slow for the normal round length.
+    /// Turns the slow timer on or off. The slow timer is for networks on which a round cannot finish in the normal time. It helps only if
+    /// the nodes needed for a quorum use it.
     ///
-    /// With the slow timer, the node stays in one round while nodes on the normal timer go through several. It then jumps ahead to the
-    /// round that they are entering.
+    /// The slow timer fires once per period of at least 13 normal rounds, depending on the cluster size. With a period of 13, round 1 lasts
+    /// until round 13 would normally end. The node then jumps to round 14, and is back in step with any node on the normal timer.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

@@ -89,8 +89,8 @@ struct Prepared {
 struct Proposal {
     round: Round,
     value: Hash,
-    /// Whether this node has handled the proposal, by asking the caller to validate its value. Handling a proposal for the current round
-    /// also extends that round, to leave time for voting. Handling one for a later round moves this node to that round.
+    /// True once this node has entered or extended the proposal's round, and has asked the caller to validate the value if the value is
+    /// new. The flag keeps those steps from running twice. The validation may still be pending.
     considered: bool,
 }
 
@@ -99,11 +99,10 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The caller rejected the value with `Input::Dismiss`. This is like `Rejected`, except that a proposal of the value does not extend
-    /// its round's deadline.
+    /// Like `Rejected`, except that a round in which the value is proposed does not get the usual extra time for voting. The caller chooses
+    /// this verdict with `Input::Dismiss` when waiting would only delay consensus, for example if a leader withholds its block.
     ///
-    /// A proposal normally does extend the deadline, even if its value is `Rejected`, because this node may just be behind and accept the
-    /// value later.
+    /// A later `Input::Verdict` can still accept the value.
     Dismissed,
 }
 

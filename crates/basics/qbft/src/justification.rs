@@ -4,7 +4,10 @@
 use crate::quorum::PeerSet;
 use crate::{Config, FaultKind, Hash, Kind, Message, Round, limits};
 
-/// Checks that `message` is well formed and justified, so that the protocol's rules may use it.
+/// Checks that `message` has the fields and the supporting messages (its justification) that its kind requires. For example, a PRE_PREPARE
+/// must come from the round's leader, and after round 1 it must carry a quorum of ROUND_CHANGEs.
+///
+/// Signatures are not checked here. The caller of the instance has already verified them.
 pub(crate) fn validate(config: &Config, message: &Message) -> Result<(), FaultKind> {
     if message.justification.len() > limits::max_justifications(config.peers) {
         return Err(FaultKind::TooManyJustifications);

@@ -17,20 +17,25 @@
 //!                 └─────────────────────────────────┘
 //! ```
 //!
-//! The names on the left are the main `Input` variants, and those on the right are `Output` variants. The box shows the modules that a
-//! received message passes through: `justification` checks its proof, and `ballots` stores each peer's first message per round and kind.
-//! The rules in the four modules below them then run until none applies. The caller feeds two outputs back in: it signs a `Broadcast` and
-//! passes it to `Receive`, and it responds to a `Check` with a `Verdict`.
+//! On the left are the main `Input` variants, and on the right are `Output` variants. The box shows the modules that a received message
+//! passes through. `justification` checks the message's proof, and `ballots` stores each peer's first message per round and kind. The rules
+//! in the other four modules then run until none applies.
 //!
-//! The numbered algorithms are from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). The
-//! messages, leaders and timers are those of Charon's `/charon/consensus/qbft/2.0.0`. Each rule cites the paper's algorithm and line that
-//! it implements, as in "algorithm 2:4". Charon's additions to the paper are adopted only where they preserve its proof: a node sends a
-//! PREPARE only after a [verdict](Input::Verdict), and no justification is ever waived.
+//! The caller feeds two outputs back in. It signs each `Broadcast` and passes it to `Receive`. For each `Check`, it validates a proposed
+//! value and reports the result as a [`Verdict`](Input::Verdict).
+//!
+//! The algorithm is from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). Each rule cites the
+//! algorithm and line that it implements, as in "algorithm 2:4".
+//!
+//! The messages, leaders and timers are those of Obol's Charon client (`/charon/consensus/qbft/2.0.0`). This crate follows Charon's
+//! departures from the paper only where the paper's correctness proof still holds. In particular, a node never sends a PREPARE for a value
+//! that it has not validated, and never waives a justification.
 //!
 //! Two rules are specific to Phalanx, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn),
-//! and [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof still holds.
+//! and [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof holds for both.
 //!
-//! Never here: clocks, sockets, signatures, the value itself (only its hash), persistence, randomness, other instances.
+//! Never here (left to the caller): clocks, sockets, signatures, persistence, randomness and other instances. The crate sees only a value's
+//! hash, never the value itself.
 //!
 //! Glossary: a *peer* is an operator's node. A *quorum* is ⌈2n/3⌉ distinct peers, and up to f = ⌊(n−1)/3⌋ peers may be faulty. The *leader*
 //! of a round proposes a value. A value is *prepared* when a quorum has sent a PREPARE for it in one round. A message is *justified* when

@@ -1,8 +1,12 @@
-//! Size limits of QBFT consensus messages, checked before any other work. A message carries values (the data to agree on, such as a block)
-//! and justifications (earlier signed messages that support it).
+//! Size limits for QBFT consensus messages. A message carries values (the data to agree on, such as a block) and justifications (earlier
+//! signed messages that support it).
 //!
-//! The receiver calls [`size`] before it decodes, then [`counts`] before it verifies signatures or hashes values, and [`signed`] for each
-//! signed message. The protocol requires checking the number of justifications first. The limit on values is derived from that number.
+//! The receiver checks each limit before it does the corresponding work:
+//!
+//! - [`size`] limits the bytes in the whole frame. Call it before decoding.
+//! - [`counts`] limits the number of justifications, and then the number of values, in the order that the protocol requires. Call it before
+//!   verifying signatures or hashing values.
+//! - [`signed`] limits the bytes in one signed message, such as a justification. Call it for each.
 
 use std::fmt;
 

@@ -15,12 +15,13 @@ pub enum Output {
     /// Asks the caller to validate a proposed value. Emitted once per value. This node sends no PREPARE for the value until the caller
     /// accepts it.
     ///
-    /// The caller accepts or rejects it with `Input::Verdict`. It can instead reject it with `Input::Dismiss`, which also denies the round
-    /// the extra time that a proposal normally earns.
+    /// The caller accepts or rejects the value with `Input::Verdict`. A proposal normally postpones its round's deadline to leave time for
+    /// voting. A rejection keeps that extra time, in case the caller accepts the value later. To reject the value and cancel the extra
+    /// time, respond with `Input::Dismiss` instead.
     Check {
         /// The hash of the value that a leader proposed, which the caller must validate.
         value: Hash,
-        /// The round of the first proposal of `value` that this node handled. Leaders of later rounds may propose the same value again.
+        /// The round in which this node first saw `value` proposed. It tells the caller which leader made the proposal.
         round: Round,
     },
     /// The instance has decided. Emitted once, and final.

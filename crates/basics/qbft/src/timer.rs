@@ -8,15 +8,13 @@ use crate::{Round, Time};
 
 /// Computes round deadlines. All nodes in a cluster must use the same timer, including those that run Obol's Charon client.
 ///
-/// Deadlines count from `anchor`, when the duty is due, so all nodes change rounds together. A node that starts late skips the rounds that
-/// are already over.
+/// Deadlines count from `anchor`, when the duty is due, so all nodes change rounds together.
 ///
 /// - Round r normally ends at `anchor` + r × `round_ms`.
-/// - Once its leader's justified proposal arrives, it ends at `anchor` + 2r × `round_ms`, to leave time for voting.
+/// - Once its leader's justified proposal arrives, round r ends at `anchor` + 2r × `round_ms` instead, to leave time for voting.
 ///
-/// For example, an extended round 3 ends at the deadline of round 6, so round 7 is next. With four nodes, rounds 3 and 7 have the same
-/// leader. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) stops a Byzantine leader from getting two turns in a
-/// row this way.
+/// A node skips every round whose deadline has already passed. Such skips can give a Byzantine leader one turn after another, and so let it
+/// stall consensus. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: the start time of its slot, plus the duty's offset within the slot. Round deadlines are counted from this
@@ -28,11 +26,12 @@ pub struct Timer {
     pub extra: Extra,
 }
 
-/// Extra time that postpones the deadline of either the first consensus round or every round. Block proposals get 500 ms, since blocks are
-/// slow to fetch and send.
+/// Extra time that is added to consensus deadlines. Block proposals need it, because blocks are slow to fetch and send.
+///
+/// Phalanx uses `EveryRound(500)` for block proposals. `FirstRound` describes the timer of older Charon releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extra {
-    /// Round deadlines are not postponed. Used for every duty except block proposals.
+    /// Consensus rounds get no extra time on top of their normal length. Used for every duty except block proposals.
     None,
     /// Adds this many milliseconds to round 1 only, as Charon does before v1.11.0-rc2.
     FirstRound(u32),

@@ -47,21 +47,27 @@ impl Backoff {
         Backoff::new(Duration::from_millis(shortest), Duration::from_millis(longest))
     }
 
-    /// Like [`Backoff::delay`], but caps the delay at a third of `left`, the time until the request's deadline. The result is never below
-    /// the backoff's shortest delay.
+    /// Returns how long to wait before retrying a request that has a deadline. `left` is the time until that deadline.
+    ///
+    /// The delay starts at the backoff's shortest delay, and doubles for each of the `earlier_failures`, up to the longest. It is then
+    /// capped at a third of `left`, but never falls below the shortest delay.
     pub fn after(self, earlier_failures: u32, left: Duration) -> Duration {
         self.fit(self.delay(earlier_failures), left)
     }
 
-    /// Caps `delay` at a third of the time `left`, so that an endpoint that recovers before the deadline is also retried before it. The
-    /// result stays within the backoff's bounds.
+    /// Shortens a retry `delay` to at most a third of the time `left` until the deadline. Otherwise one long delay could use up the
+    /// remaining time, and an endpoint that recovers would get no retry.
+    ///
+    /// The result stays between the backoff's shortest and longest delay, even if the shortest is more than a third of `left`.
     pub fn fit(self, delay: Duration, left: Duration) -> Duration {
         delay.min(self.longest).min(left / 3).max(self.shortest)
     }
 }
 
-/// Returns the delay before a retry: the longer of `delay` and the endpoint's `Retry-After` (`requested`, capped at `MAX_RETRY_AFTER`).
-/// `left` is the time until the request's deadline. If the `Retry-After` would use up all of that time, half of `left` takes its place.
+/// Returns the delay before a retry, taking the endpoint's `Retry-After` header (`requested`) into account.
+///
+/// The result is the longer of `delay` and `requested`, with `requested` capped at `MAX_RETRY_AFTER`. But waiting as requested might use up
+/// all of `left`, the time until the request's deadline. The result is then the longer of `delay` and half of `left`.
 pub fn with_retry_after(delay: Duration, requested: Option<Duration>, left: Duration) -> Duration {
     let requested = requested.unwrap_or_default().min(MAX_RETRY_AFTER);
     if requested < left { delay.max(requested) } else { delay.max(left / 2) }

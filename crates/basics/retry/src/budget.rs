@@ -11,21 +11,24 @@ const COST: u64 = 10;
 /// retries would exhaust the budget.
 const FOR_SUCCESS: u64 = 3 * COST;
 
-/// The retry budget, a token bucket, regains one token per this interval. Each new request also earns a token. But a node with one
-/// validator sends so few requests that they alone would take days to refill the bucket.
+/// The interval at which the retry budget, a token bucket, regains one token just because time has passed.
+///
+/// New requests also refill the bucket, by one token each. But a node with one validator may send only one request per epoch, and would
+/// need more than a day to refill the bucket that way.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// How many tokens of an endpoint's retry budget (a token bucket) any retry may use: enough for 20 retries. Beyond that, only a request's
-/// first retry is allowed, up to `FOR_FIRST`. A duplicate of a pending request counts as a retry.
+/// The most tokens that may be spent from an endpoint's retry budget when a request is retried for the second or a later time: the cost of
+/// 20 retries. A duplicate of a pending request also counts as a retry.
 ///
-/// This caps the load from a permanent failure, such as a key that a signer does not have.
+/// The limit caps the load from a permanent failure, such as a key that a signer does not have. First retries have a higher limit, and
+/// block requests have a separate budget.
 const FOR_ANY: u64 = 20 * COST;
 
-/// How many tokens of an endpoint's retry budget (a token bucket) may be used by requests' first retries: enough for 30 retries at `COST`
-/// tokens each. A duplicate of a pending request counts as a retry.
+/// The most tokens that may be spent from an endpoint's retry budget when a request is retried for the first time: the cost of 30 retries.
+/// A duplicate of a pending request also counts as a retry.
 ///
-/// Second and later retries stop at the lower limit `FOR_ANY`. That keeps a reserve for first retries, which are enough for most transient
-/// faults.
+/// Later retries have a lower limit of 20 (`FOR_ANY`). So requests that keep failing cannot take the last tokens from a request that has
+/// failed only once. One retry is enough for most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
 /// The capacity of each endpoint's retry budget (a token bucket) for block requests. Each retry or hedge (a duplicate of a pending request)
@@ -77,8 +80,11 @@ impl Budget {
         true
     }
 
-    /// Gives back the retry budget that a request spent on its `retries`, plus a bonus (`FOR_SUCCESS`), after it has finally succeeded. So
-    /// once an endpoint recovers, all waiting requests can soon be retried. Does nothing if `retries` is zero.
+    /// Returns tokens to the endpoint's retry budget after a request has succeeded with the help of `retries` retries. Does nothing if
+    /// `retries` is zero.
+    ///
+    /// The refund is what those retries cost, plus a bonus that pays for three more. After an outage, many requests may be waiting for an
+    /// empty budget. Each success then pays for several other retries, so the backlog clears quickly.
     pub(crate) fn refund(&mut self, priority: Priority, retries: u32) {
         if retries == 0 {
             return;

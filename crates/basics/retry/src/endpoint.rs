@@ -11,21 +11,28 @@ use crate::queue::Queue;
 /// computed in advance, because it depends on the outcome of other requests to the same endpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many duplicates (hedges) of an unanswered block request are sent just because time has passed. Blocks are too urgent to wait for a
-/// sign that the request was lost, as all other duplicates do.
+/// How many times a pending block request is resent on a timer. A block request is one that fetches, signs or publishes a block.
 ///
-/// For a request to sign a block, the last of these duplicates goes out at about the slot's attestation deadline.
+/// Other requests are resent only when they seem lost, but a block is too urgent to wait for such evidence.
+///
+/// For example, a signer normally gets the five copies one second apart, starting after 0.5 s. The last goes out at about the slot's
+/// attestation deadline.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many duplicates (hedges) of an unanswered request are sent with exponential backoff. The backoff avoids overloading an endpoint that
-/// is slow but will still respond in time.
+/// How many duplicates (hedges) of a pending request are spaced out by exponential backoff. If the first goes out after 1 s, the next two
+/// go out after 3 s and 9 s. The spacing avoids overloading an endpoint that is slow but will still respond in time.
 ///
-/// After that many, a slow response would come too late, so the only hope is that a new duplicate gets through. Further duplicates skip the
-/// backoff, but still obey the other limits, such as the retry budget.
+/// By the last of them, the request has waited so long that a merely slow endpoint would respond too late anyway. Only a new duplicate can
+/// still help, so later duplicates skip this backoff. The other limits, such as the timeout and the retry budget, still apply.
 const SPARSE_HEDGES: u32 = 3;
 
-/// How long an endpoint counts as slow after a response that took more than twice the `hedge_after` delay. This spans two epochs, because
-/// the endpoint may be a remote signer with a single validator, which gets only one request per epoch.
+/// How long an endpoint counts as slow after a slow response to any kind of request.
+///
+/// A pending block request is normally resent at a fixed interval. If the endpoint takes longer than that interval to respond, the copies
+/// only add to its backlog. So an endpoint that counts as slow gets the copies less often.
+///
+/// The duration spans two epochs, because a remote signer with one validator may get only one request per epoch from which to judge its
+/// speed.
 const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
 /// The parameters for retrying and hedging one request.
@@ -62,10 +69,11 @@ pub enum Try {
 pub enum Next {
     /// Send the retry or hedge (a duplicate of the pending request) now. Its cost has already been taken from the endpoint's retry budget.
     Send,
-    /// Send a new duplicate of the pending request now, and cancel its earlier duplicates, which count as failed. Keep the original request
-    /// open. The retry budget has already been charged.
+    /// Send a new duplicate of the pending request now, and cancel any earlier duplicates, which count as failed. The retry budget has
+    /// already been charged. Keep the original request open, because it may still be queued at the endpoint.
     ///
-    /// This is returned when the latest attempt seems lost, because the endpoint has already responded to a request that was sent after it.
+    /// This is returned when the newest copy, whether the original or a duplicate, seems lost: the endpoint has already responded to a
+    /// request that was sent later.
     Replace,
     /// Send nothing yet, and check again at this time. Like the `now` arguments, it is measured from an arbitrary fixed start.
     WaitUntil(Duration),
@@ -74,8 +82,8 @@ pub enum Next {
     Never,
 }
 
-/// The retry state of one signer or beacon node: its open requests, its retry budget, and the state of its request queues as inferred from
-/// response times.
+/// The retry state of one signer or beacon node. It holds the open requests, the retry budget, and the server's recent response times. The
+/// response times help to estimate whether an unanswered request is still queued at the server, or was lost.
 #[derive(Debug, Default)]
 pub struct EndpointState {
     budget: Budget,
@@ -91,8 +99,8 @@ struct Request {
     until: Duration,
     main: Sent,
     hedge: Option<Sent>,
-    /// True if the endpoint is known to have received this request, because it rejected a second copy (a hedge) as a duplicate. Further
-    /// copies cannot help then.
+    /// True if the endpoint is known to have received this request, so that sending it again cannot help. The evidence is that the endpoint
+    /// rejected a second copy as a duplicate, as a beacon node may do with a block that it already has.
     is_known_to_endpoint: bool,
     /// True if no other request with the same `RetryPolicy::kind` was in progress when this one started. Its response time then measures
     /// the endpoint's latency, without time spent queued behind such requests.

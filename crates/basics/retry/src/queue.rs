@@ -18,36 +18,44 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 /// The factor is large, so that probes add little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// How many duplicates of pending requests are sent without backoff, once an endpoint has repeatedly lost requests. Normally each duplicate
-/// doubles the wait before the next, to avoid adding load to a stalled endpoint. But after repeated losses, a missing response is more
-/// likely another loss, which a duplicate can fix.
+/// How many times pending requests may be resent without backoff, after an endpoint has lost two requests within `LOSS_MEMORY`. A request
+/// counts as lost if its resent copy gets a response first. Requests of one kind share the quota, and each further loss within
+/// `LOSS_MEMORY` refills it.
+///
+/// Backoff protects an endpoint that is stalled. But if the endpoint keeps losing requests, a missing response more likely means another
+/// loss, which a prompt copy can fix.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
-/// How long to remember that the endpoint lost a request. If it loses another within this time, a limited number of resends skip the
-/// backoff. A request counts as lost if a resent copy gets a response first.
+/// How long to remember that an endpoint lost a request. A request counts as lost if its duplicate gets a response first.
 ///
-/// This spans two epochs, because a remote signer with a single validator gets only one request per epoch.
+/// One loss is ordinary. A second loss within this time suggests that more will follow, so the next few duplicates
+/// (`STEADY_INTERVALS_AFTER_LOSS`) are sent without backoff.
+///
+/// The duration spans two epochs, because a remote signer with a single validator gets only one request per epoch.
 const LOSS_MEMORY: Duration = Duration::from_secs(800);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
-    /// An estimate of how long the endpoint takes to respond, used to decide how soon to resend a pending request.
+    /// The longest recent wait for the endpoint's next response, while requests of this kind were pending. The longer this gap, the later a
+    /// pending request is resent.
     ///
-    /// A request that ran alone resets this to its latency. While requests overlap, this grows to the longest time for which a request was
-    /// pending and the endpoint sent no response at all.
+    /// The value only grows, until a response arrives for a request that was sent while no other was pending. That request's response time
+    /// then replaces the value.
     pub(crate) longest_gap: Duration,
     /// The earliest time for the next hedge (a duplicate of a pending request). Applies while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// The current interval between probes. A probe is a duplicate of a pending request, sent to an endpoint that has stopped responding.
+    /// The interval between probes. A probe is a copy of a pending request, sent to an endpoint that has stopped responding.
     ///
-    /// Each probe doubles the interval, unless the endpoint has recently lost several requests. Each response resets it to a multiple of
-    /// the endpoint's response time. It is `None` at first, and `MAX_PROBE_INTERVAL` is then used instead.
+    /// Each response sets the interval to a multiple of the endpoint's response time. Each probe then doubles the interval, up to
+    /// `MAX_PROBE_INTERVAL`, to spare a stalled endpoint. The doubling is suspended while the endpoint seems to be losing requests instead.
+    ///
+    /// `None` at first, when the response time is unknown. `MAX_PROBE_INTERVAL` is then used.
     probe_interval: Option<Duration>,
-    /// How many more times a pending request may be resent without exponential backoff.
+    /// How many more times this queue's pending requests may be resent at a steady interval, without exponential backoff.
     ///
-    /// Set to `STEADY_INTERVALS_AFTER_LOSS` when the endpoint loses two requests within `LOSS_MEMORY`. Its silence then more likely means
-    /// another lost request than a stall, so backing off would not help.
+    /// The field is set to `STEADY_INTERVALS_AFTER_LOSS` when the endpoint loses two requests within `LOSS_MEMORY`. The next missing
+    /// response then probably means another lost request, not overload, so backing off would not help.
     steady_intervals: u32,
     /// When the endpoint was last found to have lost a request, measured from an arbitrary fixed start.
     ///

@@ -1,7 +1,12 @@
 //! The list of builders from which a cluster requests bids after the Gloas fork, and how far it trusts each of them.
 //!
-//! A bid pays in two ways. The chain deducts the bid's *value* from the builder's stake. A payment inside the payload is only a *promise*.
-//! Anybody can register a builder and promise any amount, so a promise counts only if a listed key has signed the bid.
+//! A bid can offer two payments:
+//!
+//! - The *value*, which the chain deducts from the builder's stake.
+//! - A *promise* to pay inside the payload, which the chain does not enforce.
+//!
+//! Anybody can register a builder and promise any amount. So when bids are compared, a promise counts only if a key in the list has signed
+//! the bid.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -41,8 +46,10 @@ pub struct Builder {
     pub data: Vec<u8>,
     /// The keys with which the builder signs its bids. If empty, the beacon node accepts a bid signed by any key.
     pub keys: Vec<PublicKeyBytes>,
-    /// How much this builder is trusted to pay, in Gwei. A bid can promise a payment inside the execution payload, and the promise counts
-    /// towards the bid's value only up to this amount.
+    /// The largest payment per block that the cluster accepts on this builder's word, in Gwei.
+    ///
+    /// A bid can promise a payment inside the execution payload, which the chain does not enforce. When bids are compared, the promise
+    /// counts only up to this amount.
     pub trusted_gwei: u64,
 }
 
@@ -162,8 +169,8 @@ impl BuilderList {
         Ok(())
     }
 
-    /// Returns the listed builder whose key signed this bid for `slot`. If several builders share the key, returns the most trusted one.
-    /// Takes about a millisecond per key tried.
+    /// Returns the listed builder whose key signed this bid for `slot`. If several builders share the key, returns the one with the highest
+    /// `trusted_gwei` setting. Takes about a millisecond per key tried.
     pub fn signer_of(&self, bid: &BuilderBid, spec: &Spec, slot: Slot) -> Option<&Builder> {
         let mut by_trust: Vec<&Builder> =
             self.builders.iter().filter(|builder| !builder.keys.is_empty()).collect();

@@ -73,7 +73,7 @@ pub struct Creator {
 pub struct OperatorEntry {
     /// The operator's wallet address.
     pub address: AddressText,
-    /// The ENR of the operator's node, hashed as written.
+    /// The ENR of the operator's node, as text. The definition's hash covers this exact text, so it must not be normalised.
     pub enr: String,
     /// The operator's wallet signature over the configuration. Empty if unsigned.
     pub config_signature: Vec<u8>,

@@ -57,9 +57,10 @@ impl ByteEncoding {
     }
 }
 
-/// An execution layer address as written in the file.
+/// An execution layer address, exactly as it is written in a cluster file.
 ///
-/// Keeps the text, because the oldest versions hash it and the case of its letters is a checksum.
+/// The original text is kept for two reasons. The oldest versions of the file format hash the text rather than the address's bytes. And the
+/// case of the letters is a checksum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AddressText {
     text: String,

@@ -8,7 +8,8 @@ use thiserror::Error as ThisError;
 
 use crate::text::{NotJson, NotText, shown};
 
-/// A cluster file, a key or an option is invalid. Positions count from 0, as in the file.
+/// The error for an invalid cluster file, key or option. Operators and validators are identified by their index in the file's JSON arrays,
+/// starting at 0.
 #[derive(Clone, Debug, PartialEq, Eq, ThisError)]
 #[expect(missing_docs, reason = "fields say what the message says of them")]
 #[error("{}", self.explain())]
@@ -338,7 +339,7 @@ pub enum EnrError {
     Several,
     /// The record is longer than EIP-778 allows.
     TooLong,
-    /// The bytes are not an RLP list of a signature, a number and sorted pairs.
+    /// The bytes do not have the structure of an ENR: an RLP list of a signature, a sequence number, and key-value pairs sorted by key.
     Structure,
     /// The identity scheme is not "v4".
     Scheme,

@@ -2,14 +2,16 @@
 //!
 //! Deposits are irreversible, so [`advise`] recommends one only if all of these hold:
 //!
-//! 1. A beacon node has a head that is recent by the local clock, and all beacon nodes with such a head agree.
-//! 2. No validator in the lock has, or will get, withdrawal credentials that differ from the lock's.
+//! 1. At least one beacon node has a head that is recent by the local clock. All such beacon nodes agree on the validators' credentials and
+//!    funding.
+//! 2. No validator in the cluster lock has, or will get, withdrawal credentials that differ from the lock's.
 //! 3. Enough nodes are running this exact lock and can perform their duties.
-//! 4. The amount is certain to activate the validator. The effective balance has hysteresis, so this must hold whether the chain credits
-//!    the deposits in one epoch or in several.
+//! 4. The amount is certain to activate the validator. The effective balance rises only when the actual balance exceeds it by a margin. So
+//!    the same deposits can reach 32 ETH if credited in one epoch, but fall short if credited in several. The amount must suffice either
+//!    way.
 //!
-//! Rule 2 exempts a validator that is already fully funded and has no deposit data in the lock. Such a validator had its credentials before
-//! its key was split into shares.
+//! Rule 2 has an exception for an existing validator whose key was split into shares, because its credentials were set before the cluster
+//! existed. A validator is treated as such if it is already fully funded and the lock has no deposit data for it.
 //!
 //! The relevant chain rules are `apply_pending_deposit`, `process_effective_balance_updates` and `is_eligible_for_activation_queue` in the
 //! Electra consensus specification.
@@ -30,7 +32,8 @@ pub const MAX_HEAD_AGE: u64 = 2;
 pub struct Registered {
     /// The validator's withdrawal credentials, as set by its first valid deposit.
     pub withdrawal_credentials: Hash32,
-    /// The validator's balance while it is not yet eligible for activation. `None` once it is.
+    /// The validator's balance, if its status is `pending_initialized`. `None` once the chain has set the validator's activation
+    /// eligibility epoch.
     pub waiting: Option<Balance>,
 }
 
@@ -77,8 +80,8 @@ pub enum NodeState {
     OtherLock,
     /// The node runs the cluster lock that lists the validators to be funded, but reports that it cannot perform its duties.
     Unable,
-    /// The node uses the same cluster lock as the one being funded, but does not report whether it can perform its duties. This happens if
-    /// it leaves signing to an external validator client, or runs software other than Phalanx.
+    /// The operator's node runs the cluster lock that lists the validators to be funded, but does not report whether it can perform its
+    /// duties. This happens if the node leaves signing to an external validator client, or runs software other than Phalanx.
     Unreported,
     /// The node uses the cluster lock that lists the validators to be funded, and reports that it can perform its duties.
     Able,
@@ -94,8 +97,10 @@ impl NodeState {
     }
 }
 
-/// Whether enough of the cluster's nodes are ready to reach both the consensus quorum and the signing threshold. `nodes` has one entry per
-/// operator, and `NodeState::counts` decides which are ready.
+/// Returns true if enough nodes can perform duties for the validators in `lock` to reach both the consensus quorum and the signing
+/// threshold.
+///
+/// `nodes` has one entry per operator. A node counts if it runs this lock and has not reported that it is unable to perform duties.
 pub fn has_enough_nodes(lock: &Lock, nodes: &[NodeState]) -> bool {
     let definition = &lock.definition;
     let counted = nodes.iter().filter(|node| node.counts()).count();
@@ -137,8 +142,10 @@ pub struct TopUp {
     pub key: GroupKey,
     /// The validator's balance plus its queued deposits, in Gwei.
     pub paid: u64,
-    /// The amount to deposit on top of `paid`, in Gwei. It is the smallest whole number of ETH that activates the validator even in the
-    /// worst case of effective balance hysteresis.
+    /// How much more must be deposited to activate the validator, in Gwei. Always a multiple of 1 ETH.
+    ///
+    /// The effective balance ignores small increases, so activation can depend on whether the deposits are credited in one epoch or over
+    /// several. This amount is enough either way.
     pub missing: u64,
     /// True if the validator is on the chain, and false if its first deposit is still queued.
     pub is_registered: bool,
@@ -152,8 +159,8 @@ pub enum Blocker {
     NoFreshHead,
     /// These validators have withdrawal credentials that differ from the lock's, so their stake would go elsewhere. This is permanent.
     ForeignCredentials(BTreeMap<GroupKey, Hash32>),
-    /// A deposit is unsafe because beacon nodes disagree about the validators or their deposits. Only those with a recent, non-optimistic
-    /// head are compared.
+    /// A deposit is unsafe, because the beacon nodes disagree about the validators' on-chain state or queued deposits. A beacon node counts
+    /// only if its head is recent and not optimistic.
     Disagreement,
     /// No beacon node with a fresh head returned the pending deposit queue.
     UnknownQueue,

@@ -84,7 +84,9 @@ impl Lock {
         Lock::try_from(text)
     }
 
-    /// A hash of the first validator's shares. It identifies the shares of all validators, since they change together.
+    /// Returns a hash that identifies the current set of key shares, computed from the public keys of the first validator's shares.
+    ///
+    /// One validator is enough, because resharing replaces the shares of all validators at once.
     pub fn shares_hash(&self) -> Root {
         let shares = self.validators.iter().take(1).flat_map(|validator| &validator.shares);
         Root(crate::hash::hash_bytes(&shares.flat_map(|share| share.0.0).collect::<Vec<u8>>()))

@@ -10,8 +10,10 @@ use eth::{
 
 use crate::GroupKey;
 
-/// The data that key shares sign for a duty, without the signature, which is kept separately. Also holds any further fields that are needed
-/// to publish the message.
+/// A message that key shares sign for a duty, such as an attestation or a block. The signature itself is kept separately.
+///
+/// Some variants also have fields that the signature does not cover, but that are needed to publish the message. An attestation's validator
+/// index is one example.
 #[derive(Clone, Debug)]
 pub enum Signed {
     /// An attestation. The signature covers only `data`, and not the `validator` and `committee` indices.
@@ -97,10 +99,11 @@ pub enum Signed {
 pub struct Assignment {
     /// The validator.
     pub key: GroupKey,
-    /// Tells apart one validator's signatures within a duty:
+    /// A number that tells apart the messages that one validator signs for the same duty:
     ///
     /// - For sync selections and contributions, the subcommittee index (docs/protocol/wire.md 5.4).
-    /// - For a bid request to a builder, an ID derived from the hash of the request's `data`, which is usually the builder's host name.
+    /// - For bid requests, a builder ID, because a proposer signs one request per builder. The ID is derived from the hash of the request's
+    ///   `data`.
     /// - For all other messages, 0.
     pub subcommittee: SubcommitteeIndex,
 }
@@ -181,10 +184,11 @@ impl Signed {
         }
     }
 
-    /// Returns the [`Assignment`] for this message, which tells apart the signatures that belong to one duty.
+    /// Returns the identifier that distinguishes this message from the other messages of the same duty. The identifier, an [`Assignment`],
+    /// consists of the validator's `key` and a number.
     ///
-    /// It consists of the validator's `key` and a number, because some duties need several signatures from one validator. The number is the
-    /// subcommittee index for sync committee aggregation, a builder ID for a request to a builder, and 0 otherwise.
+    /// The number is needed because a validator can sign several messages in one duty. It is the subcommittee index for sync committee
+    /// aggregation. For a request to a builder, it is a hash that identifies the builder. Otherwise it is 0.
     pub fn assignment(&self, key: GroupKey) -> Assignment {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
@@ -206,9 +210,9 @@ impl Signed {
         eth::signing_root(self.object_root(spec), self.domain(spec))
     }
 
-    /// Returns the message's hash tree root in the fork of its slot.
+    /// Returns the message's hash tree root under the rules of its slot's fork. Signatures are computed from this root.
     ///
-    /// The result equals [`Signed::root`] except for aggregates, which Gloas hashes differently.
+    /// The fork matters only for aggregates, whose hashing changes in Gloas. [`Signed::root`] always hashes an aggregate in the older way.
     pub fn object_root(&self, spec: &Spec) -> Root {
         match self {
             Signed::Aggregate(aggregate) => {

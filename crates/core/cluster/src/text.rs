@@ -17,8 +17,9 @@ use serde::de::DeserializeOwned;
 /// The maximum number of characters of untrusted text that a message quotes.
 const SHOWN: usize = 200;
 
-/// The error for a file whose text encoding is unknown. Phalanx never guesses the encoding, because a wrong guess would yield a different
-/// password.
+/// The error for a file whose text encoding is unknown.
+///
+/// Phalanx never guesses the encoding. The file might contain a password, and a wrong guess would silently change its characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum NotText {

@@ -31,7 +31,8 @@ pub enum Component {
     Cluster,
     /// One of this node's beacon nodes.
     BeaconNode(String),
-    /// This node's keystores, or one of its remote signers.
+    /// This node's keystores, or one of its remote signers. Holds the display name: "this node's keystores", or "the remote signer"
+    /// followed by its address.
     Signer(String),
     /// This node's validator client.
     ValidatorClient,
@@ -49,12 +50,13 @@ pub enum Component {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// The component's part in a duty of this kind. In a block proposal, for example, a beacon node's part is to build the block, and a
-    /// signer's part is to sign it.
+    /// The task that a beacon node, signer or other component performs for a duty of the given kind. For a block proposal, for example, a
+    /// beacon node's task is to build the block, and a signer's task is to sign it.
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// A beacon node's task of publishing a signed block or execution payload. The duty kind says which of the two.
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
-    /// A remote signer signing a message type that Gloas adds or changes. Holds the name of that type, such as "proposer preferences".
+    /// A remote signer's task of signing one of the message types that Gloas adds or changes. Holds the name of the type, such as "proposer
+    /// preferences".
     Message(String),
     /// Requesting builders' bids for a block.
     Bids,
@@ -127,8 +129,8 @@ pub enum LostBids {
     /// Too few cluster nodes signed the bid requests to some builders. Each request needs the proposer's signature, and so a threshold of
     /// partial signatures. Holds the names of those builders.
     Unsigned(Vec<String>),
-    /// The beacon node failed or timed out when asked for a block with the builders' bids. A second request, which listed no builders,
-    /// supplied the block.
+    /// The block request that named the configured builders went wrong, so the node sent its beacon node a second request without builders.
+    /// The first request failed, was too slow, or returned a bid that pays only by a promise that the cluster does not trust.
     Spoiled,
 }
 
@@ -154,7 +156,7 @@ pub struct Attempt {
     pub component: Component,
     /// The task that the component attempted, such as building or publishing a block.
     pub work: Work,
-    /// The slot of the duty for which `component` attempted `work`.
+    /// The slot of the duty that this attempt was part of, such as the slot of the block that a beacon node was asked to build.
     pub slot: Slot,
     /// How the attempt failed, or `None` if it succeeded.
     pub fault: Option<Fault>,
@@ -177,8 +179,10 @@ impl Attempt {
         self.has_open_fault() && self.failures_before >= tolerated
     }
 
-    /// Returns true if `component` failed at `work`, and that failure has not been dismissed. It is dismissed by the operator, or when the
-    /// component, such as a beacon node, is no longer in use.
+    /// Returns true if this attempt failed and the failure has not been dismissed.
+    ///
+    /// The operator can dismiss a failure. A failure is also dismissed when the component that failed, such as a beacon node, is no longer
+    /// in use.
     pub fn has_open_fault(&self) -> bool {
         self.fault.is_some() && !self.is_dismissed
     }
@@ -208,8 +212,10 @@ impl Attempts {
         &self.0
     }
 
-    /// Returns the failed attempts to report to the operator, such as a beacon node's failure to build its latest block. Omits dismissed
-    /// failures, and occasional misses of frequent duties.
+    /// Returns the failed attempts to report to the operator, such as a beacon node's failure to build its latest block.
+    ///
+    /// Omits failures that the operator has dismissed, and failures of components that are no longer in use. Sync committee duties,
+    /// aggregations and payload attestations must fail several times in a row, because even a healthy cluster misses one occasionally.
     pub fn failures(&self) -> impl Iterator<Item = &Attempt> {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }

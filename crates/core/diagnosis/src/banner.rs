@@ -109,9 +109,10 @@ impl Banner {
         Banner { headline, problems }
     }
 
-    /// Builds the headline and problem list from the status of a node that runs Phalanx 0.5.0 or earlier. Those releases report problems
-    /// (findings) without a separate `cause` field, and report no to-do list for the operator. Release 0.1.0 reports only whether the node
-    /// is ready.
+    /// Builds the headline and problem list for a node that runs Phalanx 0.5.0 or earlier.
+    ///
+    /// Those releases report less than current ones. Their problems have no separate description of the cause, so the title is shown
+    /// instead. They also report no to-do list for the operator. Release 0.1.0 reports only whether the node is ready.
     fn of_release_without_findings(status: &NodeStatus) -> Banner {
         let NodeStatus { verdict, ready, .. } = status;
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };

@@ -146,11 +146,11 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     lines
 }
 
-/// Checks whether the cluster could still meet the optional two-client rule if the client software named in `risk` failed. Under that rule,
-/// a node attests only if two different consensus clients and two different execution clients agree.
+/// Returns the layer (consensus or execution) that would be left with fewer than two different clients if the client named in `risk`
+/// failed. Clients are counted across the beacon nodes of the whole cluster.
 ///
-/// Returns the layer (consensus or execution) that would be left with fewer than two clients. Returns `None` if there is no such layer, or
-/// if no node has enabled the rule.
+/// This matters for the optional two-client rule, under which a node attests only if two different consensus clients and two different
+/// execution clients agree. Returns `None` if no node has enabled the rule, or if both layers would keep two clients.
 fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
     let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
     let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));

@@ -13,9 +13,13 @@ use crate::readiness::Readiness;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
-/// Returns true if the node of the operator with index `position` is assessed as able to perform its duties, and does not itself report
-/// otherwise. The node must also have run for `SELF_CHECK_SLOTS` slots, because just after startup it may not have noticed its problems
-/// yet.
+/// Returns true if there is good evidence that the node of the operator at index `position` can perform its duties:
+///
+/// - `verdict` rates the node as able.
+/// - The node does not report that it is unable or still starting.
+/// - The node has run for `SELF_CHECK_SLOTS` slots, long enough to notice its own problems.
+///
+/// If the cluster has no operator at `position`, there is nothing to prove, and the result is true.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
     let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;

@@ -82,8 +82,8 @@ fn details(facts: &Facts) -> Option<Advice> {
     })
 }
 
-/// Explains which beacon node keeps this node from being ready. Uses the condition that the duty engine tracks for each beacon node, which
-/// is more detailed than the beacon node's sync status.
+/// Returns the problem and the fix for the first unhealthy beacon node, if beacon nodes are the reason why this node is not ready. Returns
+/// `None` if there is another reason or none, or if no particular beacon node has a known problem.
 fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     if !facts.readiness.blames_beacon_node() {
         return None;
@@ -97,7 +97,8 @@ fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     })
 }
 
-/// Describes the problem of this node's beacon node at `position`, starting with its name, and returns the fix. `None` if nothing is wrong.
+/// Returns what is wrong with this node's beacon node at index `position`, and how to fix it. The description starts with the beacon node's
+/// name, as in "NAME has no peers and is stuck at an old block". `None` if nothing is wrong.
 pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(String, Step)> {
     let (name, condition) = facts.beacon_nodes.get(position)?;
     if facts.isolation.positions.contains(&position) {

@@ -64,8 +64,10 @@ pub struct Facts {
     pub needed: usize,
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeFacts>,
-    /// Problems with the network routes to this node's peers. Lists the peers that are reachable through only one relay or one other peer.
-    /// Also records if this node has no peers and its public IP address seems to have changed, since the peers know only the old one.
+    /// Problems with the network routes to the other nodes of the cluster. There are two kinds:
+    ///
+    /// - A peer is reachable through only one relay or one other peer.
+    /// - This node is connected to no peer, and its public IP address seems to have changed. The peers know only the old address.
     pub ways: Ways,
     /// True if the cluster has only just regained enough nodes to sign after an outage. A peer's report that it cannot sign may then still
     /// date from the outage.
@@ -79,7 +81,7 @@ pub struct Facts {
     pub wait: Option<Wait>,
     /// Whether this node's key shares are current or affected by a cluster change, and when they expire.
     pub shares: SharesFacts,
-    /// The ongoing faults that no missed duty would reveal, such as a second node running with this node's key.
+    /// The ongoing problems that can exist while all duties still succeed, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
     /// The problems that this node has checked for since startup and not found, such as a second node running with its key, or a beacon
     /// node rejecting builder registrations.
@@ -109,7 +111,8 @@ pub struct Facts {
     pub degradations: BTreeMap<Degradation, String>,
     /// Whether blocks keep reaching this node's beacon nodes after the attestation deadline.
     pub are_heads_late: bool,
-    /// Whether the cluster's beacon nodes disagree about source and target.
+    /// True if the cluster's beacon nodes are on different sides of a chain split: they report different source or target checkpoints to
+    /// attest to.
     pub is_split: bool,
     /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
@@ -130,8 +133,8 @@ pub struct Facts {
     pub has_passed_gloas_tests: bool,
     /// True if any test of whether this node's setup is ready for the Gloas fork has no result yet.
     pub is_gloas_test_pending: bool,
-    /// The requirements of the Gloas fork that this node's setup, such as its validator client or remote signers, has failed or could not
-    /// be tested for.
+    /// The ways in which this node's setup is not ready for the Gloas fork, such as a remote signer that refuses the new message types.
+    /// Also lists the requirements that could not be tested.
     pub gloas_gaps: Vec<Gap>,
     /// True if this node accepts builder blocks, but has no list of builders to request bids from after Gloas.
     pub are_builders_unlisted: bool,
@@ -150,7 +153,8 @@ pub struct Facts {
     pub acknowledged: usize,
     /// The number of validators in each lifecycle stage. Empty until a beacon node has reported them.
     pub stages: Stages,
-    /// The state of the cluster's Lido validators, if any.
+    /// The wrong fee recipients and missing deposits among the cluster's Lido validators. A cluster without Lido validators has nothing to
+    /// report here.
     pub lido: LidoFacts,
     /// The number of exits that are stuck because the operators signed different epochs.
     pub split_exits: usize,
@@ -159,8 +163,10 @@ pub struct Facts {
 
     /// The results of finished attestation duties in recent epochs, one per slot, latest first.
     pub attestations: Vec<Tally>,
-    /// True if attestations were missed within the last few epochs. Reward data lags by that long, so it may still show a loss even if the
-    /// cluster is attesting again.
+    /// True if an attestation was missed within the last few epochs, which is as long as reward data can lag.
+    ///
+    /// If this flag is true but the latest attestations succeeded, an outage has just ended. The reward data may still show that outage as
+    /// ongoing.
     pub has_missed_lately: bool,
     /// The results of finished block proposals in recent epochs, latest first.
     pub blocks: Vec<Tally>,
@@ -234,12 +240,11 @@ pub enum Blocker {
     /// Peers have not yet confirmed that the node's slashing protection database is up to date. In this rollback check, they report the
     /// highest epochs and slot that they have seen the node sign, and the node compares those with its database.
     RollbackCheck(StartCheck),
-    /// The node was restored from a backup, and is waiting to learn whether the cluster has replaced its key shares since.
+    /// The node was restored from a backup, and does not sign until it knows that the cluster has not replaced its key shares since.
     ///
-    /// - `Some` lists the peers that have yet to confirm that the shares are current. Either they all confirm, or the operator must do so
-    ///   manually.
-    /// - `None` means that no missing confirmation is known. The node is still in its doppelganger check, which watches for another signer
-    ///   of its validators.
+    /// `Some` lists the peers that have yet to confirm the shares, each with how its cluster lock compares with this node's. The operator
+    /// can confirm the shares by hand instead. `None` means that the check is still running, but is not waiting for any peer's
+    /// confirmation.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
     /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
@@ -287,8 +292,8 @@ pub enum Wait {
 pub enum Age {
     /// The node started so recently that it is normal for it not to be connected to its peers yet.
     Connecting,
-    /// The node started at least 30 seconds ago, so it should have connected to its peers, but less than three epochs ago. It may still be
-    /// waiting for startup checks, such as that of its slashing protection database, before it attests.
+    /// The node has been running for between 30 seconds and three epochs. It should have connected to its peers by now. But it may not
+    /// attest yet, because startup checks, such as that of its slashing protection database, can still be running.
     Waiting,
     /// The node has run for at least three epochs, which is long enough to connect to its peers and start attesting. Also used if its start
     /// time is unknown.
@@ -310,20 +315,22 @@ pub struct NodeFacts {
     pub is_connected: bool,
     /// True if the node has stopped responding to pings.
     pub is_silent: bool,
-    /// True if the peer's cluster lock unexpectedly differs from this node's. A brief difference is expected while the nodes switch to a
-    /// new cluster lock, and does not count.
+    /// True if the peer's cluster lock differs from this node's. A brief difference while the nodes switch to a new cluster lock does not
+    /// count.
     ///
-    /// If the two cluster locks also list different key shares, `is_connected` is false.
+    /// This field can be true while `is_connected` is false, because a peer with different key shares is not treated as connected.
     pub has_other_lock: bool,
     /// The number of nodes that the peer reports it can reach only through this node.
     pub reached_through_me: usize,
     /// True if the peer has reported that it cannot perform its duties. For the local node: true if its signers cannot sign for every
     /// validator.
     pub says_unable: bool,
-    /// True if the node is still waiting for a startup step to finish, so it cannot be relied on to sign yet.
+    /// True if the node is still starting, and cannot be relied on to sign yet. For a peer, the value comes from the peer's own report.
     ///
-    /// A peer reports this itself. For the local node, it means that the startup check of its slashing protection database still blocks
-    /// some duties, or that its validator client has not signed anything yet.
+    /// The local node counts as starting in two cases, both limited to the time shortly after startup:
+    ///
+    /// - The startup check of its slashing protection database still blocks some duties.
+    /// - Its validator client has not signed anything yet, so nothing shows that the client works.
     pub is_waiting: bool,
     /// True if the node started so recently that it may not have detected its own faults.
     pub is_too_new_to_assess: bool,
@@ -335,15 +342,18 @@ pub struct NodeFacts {
     pub last_fork_epoch: Option<Epoch>,
     /// True if the peer uses or trusts different builders than this node.
     pub has_other_builders: bool,
-    /// True if the node described here has `builder-api` off, and the nodes that have it on are too few to reach the signing threshold. The
-    /// cluster then cannot sign blocks from builders.
+    /// True if the node described here is one of those that keep the cluster from using builders.
+    ///
+    /// A node with `builder-api` off refuses to sign a builder's block. Such nodes are flagged only if the remaining nodes are too few to
+    /// reach the signing threshold.
     pub blocks_builders: bool,
     /// True if the node cannot attest because the cluster lacks client diversity. The node is configured to attest only if two different
     /// consensus clients and two different execution clients agree on the checkpoints, but the cluster has no second client.
     pub lacks_second_client: bool,
     /// True if the peer reports that it runs Charon, Obol's distributed validator client, instead of Phalanx.
     pub runs_charon: bool,
-    /// The kinds of components, such as beacon node or remote signer, that the peer reports as not known to be ready for the Gloas fork.
+    /// Which kinds of this operator's components, such as beacon node or remote signer, failed a Gloas readiness test or could not be
+    /// tested. Set only for a peer, from that peer's own report.
     pub gloas_gaps: GapKinds,
     /// True if the fork schedule that the peer reports ends before Gloas.
     pub lacks_gloas: bool,
@@ -366,7 +376,9 @@ pub struct Tally {
     /// validators.
     pub expected: usize,
     /// Why some of the duty's messages, such as attestations, were missed. If there are several reasons, this is the first in `Reason`'s
-    /// sort order. Misses by slashed validators are ignored. `None` if no other reason has been reported.
+    /// sort order.
+    ///
+    /// `Reason::ValidatorSlashed` is ignored. `None` if that is the only reported reason, or if there is none.
     pub reason: Option<Reason>,
     /// The step at which the duty stopped, if it did not finish.
     pub stall: Stall,
@@ -380,6 +392,7 @@ pub struct Tally {
     pub is_unknown: bool,
     /// True if this node has combined a threshold of partial signatures into at least one full signature for the duty.
     pub is_signed: bool,
-    /// True if too few nodes were connected during the duty's slot.
+    /// True if the duty's slot fell in an outage. Either less than a quorum of nodes was connected for at least half of the slot, or too
+    /// few of the connected nodes could sign.
     pub is_in_outage: bool,
 }

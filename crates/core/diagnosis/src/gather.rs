@@ -34,7 +34,8 @@ const WAITING_EPOCHS: u64 = 3;
 /// How many slots a node needs after startup to assess its beacon nodes and receive reports on its peers' beacon nodes.
 const SELF_CHECK_SLOTS: u64 = 6;
 
-/// For this many slots after a peer announces a shutdown, its absence may be a planned restart.
+/// For how many slots after a peer announces a shutdown its absence is treated as a planned restart. The alert that the peer is offline is
+/// then delayed, unless the cluster has stopped.
 const PLANNED_RESTART_SLOTS: u64 = 20;
 
 /// The maximum number of epochs until an attestation's reward appears in the node's reward history.
@@ -229,8 +230,11 @@ impl Moment<'_> {
         node
     }
 
-    /// Returns, for each slot after `first`, whether the peer signed that slot's attestations. Latest first. Omits slots in which no node
-    /// attested.
+    /// Returns whether the peer signed at least one attestation in each slot, latest slot first. Covers the slots after `first`, up to two
+    /// slots before the current one.
+    ///
+    /// Omits slots in which no node attested. Also omits slots in which a missing signature is not the peer's fault, for example because
+    /// consensus finished too late.
     fn signatures_after(&self, first: Slot, peer: PeerIndex) -> Vec<(Slot, bool)> {
         let mut signed = Vec::new();
         for (duty, steps) in self.observed.history.duties.iter().rev() {
@@ -263,10 +267,13 @@ impl Moment<'_> {
         }
     }
 
-    /// Returns the startup step that the node is waiting for, if that step should finish without the operator's help.
+    /// Returns the startup step that the node is waiting for, if that step should finish without the operator's help. `nodes` is the size
+    /// of the cluster, and `needed` is the number of nodes that a duty needs.
     ///
-    /// Returns `None` if the node is not waiting. Also returns `None` if the wait might never end, for example because peers are offline.
-    /// The operator is then shown the cause as a problem, rather than as normal startup.
+    /// Returns `None` if the node is not waiting.
+    ///
+    /// A wait that might never end, for example because peers are offline, also gives `None`. Such a wait must be shown to the operator as
+    /// a problem, and not as normal startup.
     fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
         let observed = self.observed;
         let is_connecting = self.own_age() == Age::Connecting;
@@ -314,7 +321,11 @@ impl Moment<'_> {
         Some(unix_time(Time(self.spec.slot_start_ns(self.spec.first_slot(end))), self.spec))
     }
 
-    /// Returns a lower bound on the epochs since finality. Only healthy beacon nodes count, because a stalled one finalizes nothing either.
+    /// Returns how many epochs, at least, the chain has gone without finality. The result can be too low, because the justified checkpoint
+    /// stands in for the finalized one if there is no recent finality data.
+    ///
+    /// A stalled beacon node reports old checkpoints even while the chain is finalizing. So only healthy beacon nodes count, and the result
+    /// is 0 if there are none.
     fn epochs_without_finality(&self) -> u64 {
         let reports = self.overview.local.iter().map(|own| own.report);
         let healthy: Vec<_> = reports.filter(|report| report.condition == Condition::Healthy).collect();

@@ -15,8 +15,10 @@ use crate::words::Advice;
 /// The announced first epochs of Gloas. A fork can be postponed, so they serve only for warnings, and never for signing.
 const ANNOUNCED: [(&str, Epoch); 2] = [("mainnet", Epoch(505_600)), ("hoodi", Epoch(143_616))];
 
-/// Returns the message for an operator whose beacon node has not scheduled the Gloas fork for the expected date. That date is built into
-/// this release (`ANNOUNCED`).
+/// Returns the advice for an operator whose beacon node has an outdated Gloas schedule. Such a beacon node has no Gloas epoch, or an
+/// earlier one than the announced epoch in `ANNOUNCED`.
+///
+/// A later epoch is not outdated, because the fork may have been postponed since this release.
 pub fn announcement_missed() -> Advice {
     Advice::new(
         "the beacon node has not scheduled Gloas for the announced date and will not follow the chain after the fork",
@@ -45,11 +47,11 @@ pub fn begins(spec: &Spec) -> Option<u64> {
     Some(start_of(spec, first_epoch(spec)?))
 }
 
-/// Detects an outdated fork schedule. Returns the publicly announced start of Gloas, in Unix seconds, if `spec` has no Gloas date or an
-/// earlier one.
+/// Returns the announced start of Gloas, in Unix seconds, if the fork schedule in `spec` is outdated. The schedule is outdated if it omits
+/// Gloas, or starts Gloas before the announced date.
 ///
-/// Returns `None` if no date is known to be announced for this network, or if `spec` has that date or a later one. A later date is taken to
-/// be a postponement.
+/// A later date in `spec` does not count as outdated, because the fork may have been postponed after this release was made. Also returns
+/// `None` if this release knows of no announcement for the network.
 pub fn missed_announcement(spec: &Spec) -> Option<u64> {
     let network = public_network(spec)?;
     let (_, announced) = ANNOUNCED.into_iter().find(|(name, _)| *name == network.name)?;

@@ -90,8 +90,8 @@ pub struct Steps {
     /// When this node first combined a threshold of partial signatures into a full signature for the duty, in milliseconds from the start
     /// of the slot.
     pub complete: Option<i64>,
-    /// When a beacon node first accepted one of the duty's signed messages, or showed that peers had published it. In milliseconds from the
-    /// start of the slot.
+    /// When the first of the duty's signed messages was known to be published, in milliseconds from the start of the slot. Either a beacon
+    /// node accepted the message from this node, or this node found the message on chain after a peer had published it.
     pub published: Option<i64>,
     /// The number of signatures that the duty needs: one per validator, or one for each of a validator's subcommittees.
     pub expected: usize,
@@ -99,10 +99,10 @@ pub struct Steps {
     pub slashed: usize,
     /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
-    /// Which of the duty's signed messages have been published, identified by validator and, where relevant, sync subcommittee. `done` is
-    /// the size of this set, and keeps its value when the set is cleared (see `is_closed_whole`).
+    /// Which of the duty's signed messages have been published, identified by validator and, where relevant, sync subcommittee.
     ///
-    /// A set avoids counting a message twice, as when this node first finds it on chain and then also publishes it.
+    /// The set keeps `done` from counting a message twice, as when this node first finds the message on chain and then also publishes it.
+    /// Once the duty has ended with all messages published, the set is cleared to save memory. `done` keeps the final count.
     pub done_assignments: BTreeSet<Assignment>,
     /// True if the duty has ended and a beacon node accepted all of its signed messages. The `done_assignments` field, which has one entry
     /// per message, is then cleared to save memory in large clusters.
@@ -134,10 +134,10 @@ pub struct Steps {
     pub author: Option<PeerIndex>,
     /// Whether the slashing protection database permitted this node to sign the block.
     pub is_permitted: bool,
-    /// Whether this node was in a position to see the duty's outcome: when the duty ended, it was able to perform duties and was connected
-    /// to a quorum. If not, the peers may have completed the duty without it.
+    /// Whether this node could see the duty's outcome. True if, when the duty ended, this node was able to perform duties and was connected
+    /// to a quorum. If false, the peers may have completed the duty without this node noticing.
     ///
-    /// `None` until the end of the duty has been processed. Attestation duties are left out of that processing, so they stay `None`.
+    /// `None` until the node reviews the duty after its end. Always `None` for attestations.
     pub is_witnessed: Option<bool>,
     /// True if this node could not see the duty's outcome, because its beacon nodes were failing or it was cut off from its peers. The
     /// peers may have completed the duty without it.
@@ -151,8 +151,11 @@ pub struct Build {
     pub requested_at: i64,
     /// When this beacon node first returned a block for the duty, in milliseconds from the start of the slot.
     pub built: Option<i64>,
-    /// True if a failure to build the block does not count against the beacon node. That is the case if the beacon node was known to be
-    /// unhealthy, or if the request came late: after consensus on the block, or more than halfway to the attestation deadline.
+    /// True if a failure to build this block is not recorded against the beacon node. That applies in two cases:
+    ///
+    /// - The beacon node was already known to be unhealthy.
+    /// - The beacon node was asked for the block too late: after the cluster had agreed on a block, or more than halfway to the attestation
+    ///   deadline.
     pub is_excused: bool,
     /// True if the beacon node's block has no transactions.
     pub is_empty: bool,
@@ -196,8 +199,10 @@ impl Steps {
         }
     }
 
-    /// Returns how many milliseconds after the median signer this peer signed. A late block delays all signers equally, so it is not blamed
-    /// on any peer.
+    /// Returns how late the partial signature from `peer` arrived, in milliseconds after the median arrival time for this duty. The result
+    /// is negative for an early signature, and `None` if no signature came from `peer`.
+    ///
+    /// Comparing with the median cancels out delays that affect all nodes equally, such as a late block.
     pub fn delay_of(&self, peer: u8) -> Option<i64> {
         let at = self.signed_by.get(&peer)?;
         let mut times: Vec<i64> = self.signed_by.values().copied().collect();
@@ -256,7 +261,7 @@ pub(crate) struct Planned {
     pub(crate) attesting: BTreeSet<Slot>,
     pub(crate) payload_votes: BTreeSet<Slot>,
     pub(crate) sync_members: usize,
-    /// The kinds of duties whose schedule for this epoch is unknown, because no response from the beacon node has included it yet.
+    /// The kinds of duties for which the beacon node has not yet returned this epoch's schedule.
     pub(crate) unknown: BTreeSet<DutyKind>,
 }
 
@@ -445,7 +450,8 @@ impl History {
     }
 }
 
-/// Returns the first slot of the oldest epoch whose duties are all still kept.
+/// Returns the first slot of the oldest epoch that the node's duty history still covers in full. The history covers the current epoch and
+/// the two before it.
 pub(crate) fn oldest_shown(now: Slot, spec: &Spec) -> Slot {
     spec.first_slot(Epoch(spec.epoch_of(now).0.saturating_sub(EPOCHS - 1)))
 }

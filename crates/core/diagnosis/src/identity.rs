@@ -17,8 +17,8 @@ pub struct Identity {
     pub peer_name: String,
     /// This node's self-chosen nickname; may be empty.
     pub nickname: String,
-    /// The cluster's display name; may be empty. If the operator runs nodes in several clusters as a fleet, this is the name given to the
-    /// cluster there. Otherwise it is the name in the cluster lock.
+    /// The cluster's display name, which may be empty. It is normally the name in the cluster lock. For a node that is managed with
+    /// `phalanx fleet`, it is the name of the node's data directory.
     pub cluster: String,
     /// True if the node is part of a fleet: one operator's nodes in several clusters. Commands must then specify this node's directory.
     pub is_in_fleet: bool,

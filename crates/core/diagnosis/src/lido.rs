@@ -1,7 +1,7 @@
-//! Lido's vaults, and the rules for validators that withdraw to one.
+//! The addresses of Lido's vaults, and the rules for Lido validators, meaning those that withdraw to Lido's withdrawal vault.
 //!
-//! Lido makes the deposits of such a validator, and keeps whatever anybody else deposits. It also penalises each block whose fees miss its
-//! execution layer rewards vault.
+//! - Only Lido should deposit for such a validator. Anyone else's deposit would be withdrawn to Lido too, and so be lost.
+//! - The fee recipient must be Lido's execution layer rewards vault. Lido imposes a penalty for each block that pays its fees elsewhere.
 
 use std::collections::BTreeSet;
 

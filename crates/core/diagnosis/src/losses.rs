@@ -15,10 +15,10 @@ use crate::words::{Advice, seconds};
 /// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// How many epochs of reward history are needed before the separate warning about low attestation rewards is reliable.
+/// How many epochs of reward history the node needs to detect scattered missed attestations from their effect on rewards.
 ///
-/// With less history, this module reports missed attestations even if there are successful ones between them. With this much or more, it
-/// reports only misses in a row.
+/// Once it has that much history, the low-rewards warning covers scattered misses, so this module reports only misses in a row. Until then,
+/// this module reports scattered misses too.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";

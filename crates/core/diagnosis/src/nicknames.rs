@@ -33,8 +33,10 @@ pub fn with_nicknames(text: &str, names: &[String]) -> String {
     named + rest
 }
 
-/// Shortens each full name in the text for a screen or an alert: `operator 2 (anna, iron-horse)` becomes `anna (operator 2)`. The number
-/// stays, because anyone can pick any nickname.
+/// Shortens the operator names in `text` for a screen or an alert: `operator 2 (anna, iron-horse)` becomes `anna (operator 2)`. `names`
+/// lists the operators' names in the longer form.
+///
+/// The number stays, because anyone can pick any nickname.
 pub fn nicknames_first(text: &str, names: &[String]) -> String {
     let mut text = text.to_owned();
     for name in names {

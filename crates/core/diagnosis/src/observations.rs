@@ -94,8 +94,8 @@ pub struct Observations {
     pub liveness: Liveness,
     /// The round-trip time of the latest successful ping to each peer.
     pub pings: BTreeMap<PeerIndex, Duration>,
-    /// Weak points in this node's network paths: peers that it reaches only through one relay or other peer, and a suspected change of its
-    /// public IP address.
+    /// Weak points in this node's connectivity. Lists the peers that it can reach through only one intermediary, which is either a relay or
+    /// another peer. Also says whether the node's public IP address seems to have changed.
     pub ways: Ways,
     /// The peers whose cluster lock has differed from this node's for longer than it normally takes the nodes to switch to a new one.
     pub other_locks: BTreeSet<PeerIndex>,
@@ -189,7 +189,8 @@ pub struct Observations {
     /// The last epoch in which this node's current key shares may sign, because a cluster change replaces them or removes this operator.
     /// `None` if the shares are not known to expire.
     pub last_epoch: Option<Epoch>,
-    /// Whether this node's key shares are current or affected by a cluster change, with details such as when they expire.
+    /// Whether this node may keep signing with its key shares. A cluster change that replaces the shares sets a last epoch in which the old
+    /// ones may sign. This field then also has the details needed to advise the operator.
     pub shares: SharesFacts,
     /// Whether the operator's latest `phalanx backup` is known to contain all of this node's key shares for the current cluster lock.
     pub has_backup: bool,
@@ -213,8 +214,10 @@ pub struct Observations {
 
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
-    /// The first epoch after the latest sync committee period that is known to include one of the cluster's validators. Set when a
-    /// validator is found in the next period's committee.
+    /// The epoch at which the cluster's latest known sync committee membership ends, meaning the first epoch after that committee's period.
+    ///
+    /// This is set when one of the cluster's validators is found in the next period's committee. Membership in the current committee alone
+    /// does not set it.
     pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,
@@ -223,15 +226,18 @@ pub struct Observations {
     /// Whether each component, such as a beacon node or a signer, last succeeded or failed at each kind of work, such as building a block.
     /// Includes results from before the last restart.
     pub attempts: Attempts,
-    /// The latest slot whose attestations were missed. Also counts a slot for which this node could not see whether its peers published
-    /// them.
+    /// The latest slot in which the cluster missed attestations. An unknown outcome counts as a miss, as when this node did not publish the
+    /// attestations and could not see whether its peers did.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,
-    /// Whether recent attestations show a lasting loss of rewards, and how large it is, based on what the chain paid.
+    /// An assessment of the attestation rewards that the chain paid over about the last two days. It says whether they have stayed well
+    /// below the ideal rewards, and by how much.
     pub earning: Earning,
     /// The result of the cluster's latest block proposal, according to the node's history of the rewards paid on chain.
     pub latest_booked_block: Option<BookedBlock>,
-    /// The latest payment that a builder promised in its bid but failed to make, however long ago. It is set only while the cluster's
-    /// builder list still accepts that builder's promises of payment.
+    /// The latest payment that a builder promised in its bid but failed to make, however long ago.
+    ///
+    /// Only builders whose promises the cluster still trusts when it compares bids are considered. So the entry goes away once the
+    /// operators set that builder's `trusted_gwei` to zero.
     pub broken_trust: Option<BrokenTrust>,
     /// This node's builder configuration, and how it differs from its peers'.
     pub builders: BuilderStatus,
@@ -269,8 +275,9 @@ impl Observations {
         self.history.count_change();
     }
 
-    /// Records that an otherwise healthy beacon node is failing at the task that `degradation` names. `response` is what the beacon node
-    /// returned. Pass `None` to clear the degradation.
+    /// Records whether an otherwise healthy beacon node is failing at the task that `degradation` names.
+    ///
+    /// `Some` means that the task is failing. It holds the error text, which may be empty. `None` clears any recorded failure.
     pub fn note_degradation(&mut self, degradation: Degradation, response: Option<String>) {
         match response {
             Some(response) => _ = self.degradations.insert(degradation, response),

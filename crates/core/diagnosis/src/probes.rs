@@ -44,7 +44,7 @@ pub struct Probes {
     pub beacon_nodes: BeaconNodes,
     /// The builders that this node requests bids from.
     pub builders: Builders,
-    /// The result of testing whether this node's P2P port can be opened.
+    /// The result of testing whether this node can bind its P2P port on the local machine.
     pub port: Port,
     /// Whether the node has joined a cluster. If it has, this also holds the results of checking its cluster files, slashing protection
     /// database, signers and peers.
@@ -124,11 +124,11 @@ impl Probes {
     }
 }
 
-/// Hides duplicate findings about Gloas readiness, so that `phalanx check` lists each problem once. A finding is hidden by setting its
+/// Hides redundant findings about Gloas readiness, so that `phalanx check` lists each problem once. A finding is hidden by setting its
 /// `is_symptom` flag.
 ///
-/// If both the command's own checks and the running node report a problem, the node's finding is kept. The finding that only gives the
-/// number of problems is hidden too, unless no problem is listed individually.
+/// - If both the command's own checks and the running node report a problem, only the node's finding stays visible.
+/// - If any individual problem is listed, the one-line summary of Gloas readiness is hidden.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
@@ -143,8 +143,8 @@ fn mark_gloas_duplicates(findings: &mut [Finding]) {
     }
 }
 
-/// Groups these check results under `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers". Results about Gloas
-/// readiness stay under the Gloas topic.
+/// Sets the topic of each finding to `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers". Findings about Gloas
+/// readiness are left unchanged, because they have their own row.
 fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
     findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
 }

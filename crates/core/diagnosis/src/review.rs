@@ -14,14 +14,17 @@ use crate::nodes::Nodes;
 use crate::observations::Observations;
 use crate::status::NodeState;
 
-/// The minimum time that building a block must take to count as slow. The limit is normally three quarters of the attestation deadline, but
-/// never less than this, however short a test chain's slots are.
+/// The lower bound on the threshold above which building a block counts as slow, in milliseconds.
+///
+/// The threshold is normally three quarters of the attestation deadline, such as 3 s of 4 s. This bound keeps it reasonable on test chains
+/// with very short slots.
 const SLOW_BUILD_MS: i64 = 2_000;
 
-/// For how many slots, starting at a duty's slot, the node watches for the duty's outcome. If it loses the beacon nodes or peers that it
-/// needs for that during this time, the outcome counts as unknown.
+/// For how many slots, starting at a duty's slot, this node must stay able to observe the duty's outcome. If the node loses sight of the
+/// outcome within that time, for example because its beacon nodes fail, the duty counts as unknown instead of missed.
 ///
-/// It takes two slots to see whether the duty was included on chain, and two more to notice that the beacon nodes have failed.
+/// Seeing whether the duty was included on chain takes two slots. A beacon node failure in those slots can take two more slots to be
+/// detected.
 const OBSERVED_SLOTS: u64 = 4;
 
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
@@ -96,8 +99,8 @@ impl Review<'_> {
 
     /// Records how the beacon nodes and signers performed in each duty that has just ended.
     ///
-    /// Each duty is assessed only once. The assessment depends on which nodes were able to sign at the time, and only their current state
-    /// is known.
+    /// The assessment depends on which cluster nodes were able to sign during the duty, but only their current state is known. A later
+    /// assessment could therefore use the wrong state. So each duty is assessed once, as soon as it ends.
     fn assess_components(&mut self) {
         let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
         let mut ended = Vec::new();
@@ -256,8 +259,10 @@ impl Review<'_> {
         }
     }
 
-    /// Corrects the recorded success or failure of the cluster's latest block proposal, in `observed.attempts`. The node's history of
-    /// rewards paid on chain shows whether the block was included, and overrides what the node saw during the slot.
+    /// Updates the recorded outcome of the cluster's latest block proposal to match the chain.
+    ///
+    /// The node first records an outcome from what it sees during the slot. Its earnings records later show whether the chain really
+    /// included the block, and they take precedence. But a miss that is already recorded keeps its original cause.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;

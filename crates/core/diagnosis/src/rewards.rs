@@ -14,34 +14,39 @@ pub const ASSESSED_EPOCHS: u64 = 450;
 /// 1,000, plus 740 in penalties.
 const WHOLE: i64 = 1_000;
 
-/// The average loss per attestation that counts as normal, in thousandths of its reward.
+/// The highest average loss per attestation that still counts as normal, in thousandths of the ideal reward. So 40 means 4%.
 const USUAL_LOSS: i64 = 40;
 
-/// The accumulated loss above which the operator is warned of low rewards. It equals the reward for four attestations, in thousandths of
-/// one attestation's reward.
+/// The total loss that triggers a low-rewards warning: the reward for four attestations.
 ///
-/// Only losses beyond the normal rate (`USUAL_LOSS`) add to the total, and better epochs reduce it. The two worst epochs are left out, so
-/// that a single incident, which can span two epochs, is not reported. With one validator, it takes at least five missed attestations.
+/// The total covers a period that starts with an epoch that loses more than 4% of its reward. Only losses beyond 4% count, and an epoch
+/// that loses less reduces the total. The period's two worst epochs are left out, so that a single incident, which can span two epochs, is
+/// not reported.
+///
+/// For example, a missed attestation costs about 1.7 rewards, including penalties. With one validator, a warning therefore takes at least
+/// five misses: two are left out, and the other three add up to 5.1.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// Sets how many good epochs in a row it takes to clear a low-rewards warning, as a multiple of the average interval between poor epochs.
-/// For example, if every fifth epoch was poor, it takes 15 good ones. This keeps a pause between bursts of losses from looking like a
-/// recovery.
+/// Sets how many good epochs in a row are needed to clear a low-rewards warning, as a multiple of the average interval between poor epochs.
+/// For example, if every fifth epoch was poor, 15 good ones are needed. So a pause between bursts of losses does not look like a recovery.
 ///
-/// The losses must also have fallen far enough for long enough (see `RECOVERY`).
+/// The `RECOVERY` condition must also be met.
 const GAP_FACTOR: usize = 3;
 
-/// The score needed to clear a low-rewards warning, in thousandths of an attestation's reward.
+/// The recovery score that must be reached to clear a low-rewards warning, in thousandths of an attestation's reward.
 ///
-/// Each attestation scores the average loss during the period of low rewards, minus three times its own loss. So the total rises only while
-/// losses are below a third of that average. It never drops below zero.
+/// The score rises while current losses are below a third of the average for the low-rewards period. Otherwise the score falls, but not
+/// below zero. Each attestation scores the average loss minus three times its own loss. So if the average loss is 10%, a perfect
+/// attestation scores 100.
 ///
 /// Clearing the warning also takes enough good epochs in a row (see `GAP_FACTOR`).
 const RECOVERY: i64 = 10 * WHOLE;
 
-/// When reward losses are summed, one epoch counts as at most this many attestations, however many validators attested.
+/// The maximum weight of one epoch when reward losses are summed. An epoch adds its average loss per attestation, multiplied by the number
+/// of attestations up to this limit.
 ///
-/// Attestations in the same slot succeed or fail together. So an epoch of 32 slots provides at most 32 independent samples.
+/// Attestations in the same slot succeed or fail together. Without the limit, one bad slot in a large cluster would count as many separate
+/// failures. An epoch has 32 slots, so it provides at most 32 independent results.
 const MOST_DUTIES: i64 = 32;
 
 /// The attestation rewards that the chain paid in one epoch.
@@ -53,7 +58,10 @@ pub struct EpochRewards {
     pub attestations: i64,
     /// The reward that the attestations would have earned without any loss.
     pub possible_gwei: i64,
-    /// The reward that the attestations lost, excluding losses shared by the whole network.
+    /// How much less the attestations earned than the ideal reward, including penalties.
+    ///
+    /// Losses that the cluster could not avoid are left out. Those are rewards that less than 80% of the network earned, and rewards that
+    /// empty slots made impossible.
     pub lost_gwei: i64,
 }
 
@@ -70,27 +78,28 @@ pub struct Earning {
     /// The number of epochs whose attestation rewards were checked for losses. Epochs with no attestations due or no possible reward do not
     /// count.
     pub epochs: usize,
-    /// The size of the loss while attestation rewards are persistently low, and otherwise `None`.
+    /// The size of the loss, if attestation rewards are persistently low enough to warn the operator. Otherwise `None`.
     ///
-    /// A loss of 4% is normal. This is set once the losses beyond that, leaving out the two worst epochs, add up to more than four
-    /// attestations' rewards (`POOR_EXCESS`). It stays set until rewards recover.
+    /// `POOR_EXCESS` defines when the warning starts. `RECOVERY` and `GAP_FACTOR` define when rewards count as having recovered.
     pub shortfall: Option<Shortfall>,
-    /// The persistent loss of attestation rewards, if any, assuming that the latest outage is over. An outage that is over counts as only
-    /// one lost epoch, because it has had its own alert.
+    /// The size of a persistent loss of attestation rewards, assuming that the latest outage is over. `None` if the loss is then too small
+    /// for a warning. Use this field instead of `shortfall` when the validators have just resumed attesting.
     ///
-    /// Use this instead of `shortfall` when the validators have just resumed attesting. Reward data lags by a few epochs, so `shortfall`
-    /// still counts every epoch of that outage.
+    /// An outage has its own alert, so a finished outage counts as only one lost epoch. But reward data lags by a few epochs. Until the
+    /// data shows the recovery, `shortfall` still counts every epoch of the outage.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
-/// An ongoing loss of attestation rewards that is large enough to warn the operator about. Since rewards fell below normal, the extra
-/// losses have added up to more than four attestations' rewards (`POOR_EXCESS`).
+/// An ongoing loss of attestation rewards that is large enough to warn the operator about (see `POOR_EXCESS`).
+///
+/// The figures cover all the cluster's validators, from the epoch in which rewards dropped to the latest epoch with reward data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
-    /// The number of attestations, both good and poor, since the reward losses rose above the normal rate.
+    /// How many attestations were due since rewards dropped, whether or not they were missed. For an outage that is over, only the
+    /// attestations of its first epoch are counted.
     pub attestations: u64,
-    /// The percentage of the possible attestation rewards that was lost since the rewards dropped. Capped at 100, even if penalties exceed
-    /// that.
+    /// The percentage of the possible attestation rewards that the validators lost during this period of low rewards. Capped at 100,
+    /// although penalties can make the real loss larger.
     pub lost_percent: i64,
 }
 
@@ -102,10 +111,11 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The extra losses in the two worst epochs of this period of low rewards, smaller first. Each is the amount lost beyond the normal 4%
-    /// (`USUAL_LOSS`), in thousandths of an attestation's reward.
+    /// The losses of the two worst epochs in this period, smaller first. They are subtracted from the period's total loss before that total
+    /// is compared with `POOR_EXCESS`. So one incident, which can span two epochs, does not trigger a warning.
     ///
-    /// They do not count towards the low-rewards warning, so that a single incident, which can span two epochs, does not trigger it.
+    /// An epoch's entry is its average loss beyond `USUAL_LOSS`, times its number of attestations. An epoch counts as at most 32
+    /// attestations (`MOST_DUTIES`).
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,

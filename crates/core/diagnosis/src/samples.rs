@@ -60,8 +60,8 @@ pub fn restart(facts: &mut Facts, nodes: &[usize]) {
     }
 }
 
-/// Returns a sample result for a duty in `slot` that needed one validator signature. Pass 1 for `succeeded` if that signature was
-/// published, and 0 if it was missed.
+/// Returns a made-up duty result for tests. The duty is in `slot` and needed one validator signature. Pass 1 for `succeeded` if that
+/// signature was published, and 0 if it was missed.
 pub fn tally(slot: u64, succeeded: usize) -> Tally {
     Tally { slot: Slot(slot), succeeded, expected: 1, ..Tally::default() }
 }
@@ -85,11 +85,11 @@ pub fn name(node: PeerIndex) -> String {
     char::from(b'a' + node.0).to_string()
 }
 
-/// Returns a sample cluster with one beacon node for each string in `nodes`. A string is two client codes: `LHGE` means Lighthouse (`LH`)
-/// with Geth (`GE`). An empty string stands for a node that has sent no beacon node report.
+/// Returns a sample cluster with one Phalanx node for each string in `nodes`. The string names the clients of that node's only beacon node:
+/// `LHGE` means Lighthouse (`LH`) with Geth (`GE`). An empty string stands for a Phalanx node that has not reported its clients.
 ///
-/// If `two_clients` is true, each node requires two different consensus clients and two different execution clients to agree before it
-/// attests.
+/// If `two_clients` is true, every Phalanx node runs with `--two-client-rule`. It then attests only if two different consensus clients and
+/// two different execution clients agree.
 pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
     let report = |letters: &&str| {
         let &[a, b, c, d] = letters.as_bytes() else { return None };

@@ -25,21 +25,22 @@ const BE_REPLACED: &str =
 pub struct SharesFacts {
     /// Whether the key shares are current, or are affected by a cluster change.
     pub state: SharesState,
-    /// When the key shares' last valid epoch ends, in Unix seconds.
+    /// When this node's key shares expire, in Unix seconds. A cluster change that replaces the shares sets a last epoch in which the old
+    /// ones may sign. This is the end of that epoch.
     pub end_s: u64,
-    /// The path to which the operator is advised to copy another operator's new cluster lock. That is needed if a key ceremony finished
-    /// without this node receiving the lock.
+    /// The path on this node where the operator can supply the new cluster lock by hand. If a key ceremony finishes but this node misses
+    /// the new lock, the operator has to copy a peer's lock to this path.
     pub finished_lock: String,
     /// For how many seconds a node restored from a backup has been trying to fetch its current key shares from peers, which store an
     /// encrypted copy. It needs them if the cluster has reshared since the backup. It starts trying at startup, so this equals its uptime.
     ///
     /// `None` if the node was not restored, or if its backup lacks the secret that decrypts the copy.
     pub fetching_for_s: Option<u64>,
-    /// Whether this operator has ever cancelled a cluster change's key ceremony. Set only while the cluster appears to have new key shares
-    /// that this node lacks (`state` is `Behind`).
+    /// True if the cluster appears to have newer key shares than this node (`state` is `Behind`), and this operator has ever cancelled a
+    /// key ceremony.
     ///
-    /// Those shares may come from the cancelled ceremony and never be used. So the advice to the operator then also explains how to keep
-    /// signing with the old shares.
+    /// The newer shares might then come from a cancelled ceremony, in which case the cluster may never use them. So the message to the
+    /// operator also explains how to keep signing with the old shares.
     pub has_abandoned: bool,
     /// Set if the node failed to start with the new cluster lock that a cluster change produced.
     pub next_lock_failure: Option<NextLockFailure>,
@@ -76,9 +77,10 @@ pub struct SharesMessage {
     /// The message text: why this node's key shares are expiring or outdated, such as a resharing, and what the operator should do. If the
     /// shares have a last epoch in which they may sign, the text names it.
     pub advice: Advice,
-    /// How urgently the operator must act on `advice`.
+    /// How urgently the operator must act on this message.
     ///
-    /// Applies only until the last epoch in which the key shares may sign. After that epoch, the node reports itself as not ready instead.
+    /// While the key shares can still sign, the urgency sets the severity of the warning in the node's status. Once they cannot, the status
+    /// shows the node as not ready, whatever the urgency.
     pub urgency: Urgency,
 }
 
@@ -91,8 +93,8 @@ pub enum Urgency {
     /// A cluster change has set a last epoch for this node's key shares, and the node will stop signing after it. The operator probably
     /// planned this, but has to start a node with the new cluster lock.
     Reminder,
-    /// Unless the operator acts, the node will stop signing when its key shares expire. It may already have stopped, for example because
-    /// its peers use different key shares.
+    /// Unless the operator acts, the node will stop signing when its key shares expire. For example, the node may lack the new cluster
+    /// lock. The node may also have stopped already, for example because too many peers use different key shares.
     Alarm,
 }
 

@@ -52,12 +52,12 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "former_shares")]
     pub old_shares: Option<String>,
-    /// A status message about key share recovery, for which peers store an encrypted copy of this node's key shares. It normally lists
-    /// those peers. After a restore from a backup, it shows the progress of fetching the copy.
+    /// A message about the encrypted copy of this node's key shares that its peers store for recovery. The message normally lists those
+    /// peers. After a restore from a backup, it shows the progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The name of the latest builder that paid less than its bid promised. Set only while the cluster is still configured to count that
-    /// builder's promised payments, which the chain does not enforce.
+    /// The name of the builder that most recently paid less than its bid promised. The chain does not enforce such promises. `None` once
+    /// the cluster no longer trusts that builder's promises.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
     /// All nodes, including this one, in operator order.
@@ -77,8 +77,8 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Whether the node is ready and has enough peers. For a node that runs 0.1.0, which does not report this, returns only whether the
-    /// node is ready.
+    /// Whether the node is ready, and has enough peers to do its duties. A status from Phalanx 0.1.0 lacks the `is_working` field, so the
+    /// result is then just whether the node is ready.
     pub fn is_working(&self) -> bool {
         self.verdict.is_working.unwrap_or(self.ready.is_ready)
     }
@@ -232,7 +232,8 @@ pub struct Peer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     pub problem: Option<String>,
-    /// The recent round-trip time to the peer, while it is connected. `None` up to release 0.7.0.
+    /// The recent round-trip time to the peer, while the peer is connected. Always `None` in a status that was served by release 0.7.0 or
+    /// earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_ms: Option<u64>,
     /// The hash of the peer's cluster lock, once it has reported one.
@@ -247,8 +248,10 @@ pub struct Peer {
     pub has_backup: Option<bool>,
 }
 
-/// The consensus protocol that the cluster's nodes use with each other. Also lists the nodes that need Charon's protocol or unblinded
-/// blocks. Both slow the cluster down, because the nodes must send each other much more data per block.
+/// The consensus protocol that the cluster's nodes use with each other, and the nodes that slow the cluster down.
+///
+/// A node slows the cluster down if it speaks only Charon's protocol, or if its validator client cannot sign blinded blocks. In either
+/// case, the nodes must send each other much more data per block.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
@@ -309,14 +312,15 @@ pub struct OwnBeaconNode {
     pub line: String,
 }
 
-/// The clients of an operator's beacon nodes.
+/// The consensus and execution client software that one operator runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OperatorClients {
     /// The operator's name.
     pub name: String,
-    /// A description of each of the operator's beacon nodes: its consensus and execution clients, plus its role and any problem unless it
-    /// is a healthy main beacon node. Empty until the operator's node has reported them.
+    /// One description for each of the operator's beacon nodes, such as `Lighthouse + Geth` or `Lighthouse + Geth (fallback, syncing)`. The
+    /// brackets appear if the beacon node is a backup (a fallback or a spare), or has a problem. Empty until the operator's node has
+    /// reported its beacon nodes.
     pub clients: Vec<String>,
 }
 
@@ -342,7 +346,7 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
-    /// The cluster keeps working despite a bug in any single consensus or execution client.
+    /// No harm: the cluster keeps working even if any one consensus or execution client has a bug.
     Nothing,
     /// A bug in a single consensus or execution client can stop the cluster.
     Stop,
@@ -368,8 +372,8 @@ pub struct Outlook {
     /// The slot of the next attestation. `None` if none is known, or if the reporting node runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attestation: Option<Slot>,
-    /// The effect that restarting this node would have on the cluster. `None` if the node is not working, or if it runs release 0.7.0 or
-    /// earlier.
+    /// Whether the cluster would keep signing while this node restarts. `None` if the node already cannot do its duties. Also `None` in a
+    /// status that was served by release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
     /// A human-readable description of the upcoming duties and of when a restart is safe, for the dashboard and the terminal.
@@ -380,9 +384,10 @@ pub struct Outlook {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restart {
-    /// The cluster survives the restart, because the other nodes keep signing.
+    /// This node can be restarted now without stopping the cluster, because enough other nodes can sign.
     Survived,
-    /// Restarting this node always stops the cluster, even if all other nodes are online. The best time to restart is between two duties.
+    /// All nodes are working, but the cluster cannot sign without this one, for example because the threshold equals the number of nodes.
+    /// The cluster stops until the node is back, so the operator should restart it between two duties.
     AlwaysStops,
     /// Restarting this node now would stop the cluster, because too many other nodes are offline or not signing.
     ///
@@ -426,8 +431,8 @@ pub struct DutyStatus {
     pub expected: usize,
     /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
-    /// Why some or all of the duty's messages were missed, as machine-readable codes from `Reason::code`. The `reasons` field explains each
-    /// code.
+    /// The reasons why some or all of the duty's messages were missed, as machine-readable codes such as `decided_late`. The `reasons`
+    /// field maps each code to its help text.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub missed: BTreeSet<String>,
     /// The peer indices of the nodes that have sent a partial signature for this duty.

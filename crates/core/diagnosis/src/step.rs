@@ -66,7 +66,8 @@ pub enum Step {
     RepairBuilding,
     /// Find out why a beacon node builds blocks slowly.
     SpeedUpBuilding,
-    /// Find out why an execution client has no transactions to put in blocks.
+    /// A beacon node has built a block with no transactions, so the operator should check the execution client's peer count, transaction
+    /// pool and minimum gas price.
     FillTransactionPool,
     /// The operator should make sure that nothing overrides the cluster's fee recipient in the blocks that a beacon node builds.
     CorrectFeeRecipient,
@@ -83,15 +84,17 @@ pub enum Step {
     StartPeer(String),
     /// Ask this operator to run `phalanx status` and follow its advice.
     CheckPeerStatus(String),
-    /// Ask this operator to run `phalanx status`, during a chain split.
+    /// Other operators' beacon nodes have fallen behind during a chain split, so the local operator should ask those operators to run
+    /// `phalanx status`. Holds the names of one or more operators.
     CheckPeerStatusInSplit(String),
     /// Ask this operator to run `phalanx status` and check their signer, because their node is not signing.
     FixPeerSigning(String),
     /// Two nodes are running with the same identity key, so stop one of them. Holds the name of the affected operator, or `None` if the key
     /// is this node's.
     StopSecondNode(Option<String>),
-    /// Add a beacon node whose clients the cluster does not use yet, or remove `--two-client-rule`. That flag requires two different
-    /// consensus clients and two different execution clients to agree on the attestation checkpoints.
+    /// A node cannot attest, because its `--two-client-rule` flag requires two different consensus clients and two different execution
+    /// clients, and the cluster does not have them. The operator should add a beacon node that runs different client software, or remove
+    /// the flag.
     SettleTwoClientRule,
     /// Change nothing until the chain finalizes.
     AwaitFinality,
@@ -109,8 +112,8 @@ pub enum Step {
     Suggest(ChangeKind, String),
     /// Advice given as plain text. Used for advice that no code needs to match on, and so has no variant of its own.
     Described(String),
-    /// A placeholder for a `Finding::action` that was read from JSON. The JSON contains only the text of the advice, and does not say which
-    /// variant produced it.
+    /// A placeholder in a `Finding` that was deserialised from JSON. The JSON omits the `Step` enum, and has only the text that tells the
+    /// operator what to do. That text is in the string field `Finding::step`.
     #[default]
     Unreported,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// The validator is not fully funded on chain, but a deposit may be queued for it. No beacon node has reported whether one is.
+    /// The validator is not fully funded on chain, and this node does not know whether the deposit queue holds a deposit for it.
     Unknown,
     /// The validator has no valid deposit.
     Unpaid,
@@ -119,13 +119,14 @@ pub struct ValidatorSummary {
     pub index: Option<ValidatorIndex>,
     /// The validator's current lifecycle stage.
     pub stage: Stage,
-    /// The next lifecycle stage, such as active or exited, and when the validator will reach it. `None` unless it gets there without
-    /// intervention.
+    /// The lifecycle stage that the validator will reach next by itself, such as active or exited, and when. `None` if no change is under
+    /// way, as for an active validator that nobody has asked to exit.
     pub next: Option<NextStage>,
     /// The validator's on-chain balance, in Gwei.
     #[serde(rename = "balance_gwei")]
     pub balance: u64,
-    /// The validator's total in the chain's deposit queue, in Gwei, if the queue was read.
+    /// The sum of the validator's deposits that are waiting in the chain's deposit queue, in Gwei. Zero if the queue's contents are
+    /// unknown.
     #[serde(rename = "queued_gwei")]
     pub queued: u64,
     /// The withdrawal address, taken from the chain, or from the cluster lock while the validator has no deposit.

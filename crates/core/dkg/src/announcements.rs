@@ -37,9 +37,8 @@ pub(crate) struct Announcements {
     /// The digest of each broadcast message that this node has accepted, by sender and topic. Peers resend their broadcasts when they
     /// reconnect, and a message found here is not verified again.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
-    /// The messages that this node wants to broadcast, but that are not serialized yet. The key ceremony leaves the wire encoding to its
-    /// caller, which passes the bytes back in `Input::Encoded`. Only then can this node ask every operator to sign the message, as each
-    /// broadcast requires.
+    /// The messages that this node wants to broadcast, but that are still waiting to be serialized. The code that drives the ceremony
+    /// serializes each message, and passes the bytes back in `Input::Encoded`. The broadcast then continues.
     drafts: BTreeMap<Topic, Announcement>,
     own: BTreeMap<Topic, OwnAnnouncement>,
 }
@@ -55,9 +54,10 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Takes the first step of broadcasting `content`: adds a request to `out` for the key ceremony's caller to serialize it. The resulting
-    /// bytes then go to [`Self::begin`], which asks every operator to sign them. The signatures prove that all operators receive the same
-    /// content.
+    /// Starts broadcasting `content`, by pushing an `Output::Encode` to `out`.
+    ///
+    /// The code that drives the ceremony responds with the serialized content. [`Self::begin`] then continues the broadcast, by asking
+    /// every operator to sign those bytes. The signatures prove that all operators receive the same content.
     pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
@@ -123,8 +123,10 @@ impl Announcements {
         Ok(())
     }
 
-    /// Verifies a message that peer `from` has broadcast, and returns its content. Fails unless all operators have signed it, and we did so
-    /// in the current attempt at the key ceremony.
+    /// Verifies a message that peer `from` has broadcast, and returns its content.
+    ///
+    /// Fails unless the message carries every operator's signature. Also fails if this node's own signature dates from an earlier attempt
+    /// at the key ceremony.
     pub(crate) fn accept(
         &mut self,
         plan: &Plan,
@@ -198,7 +200,8 @@ impl Announcements {
 }
 
 impl OwnAnnouncement {
-    /// Returns an instruction for the key ceremony's caller: ask the peer `endorser` to sign this message, which we want to broadcast.
+    /// Returns the output that asks the peer `endorser` to sign our announcement. Peers accept an announcement only if every operator has
+    /// signed it, which shows that they all got the same content.
     fn endorsement_request(&self, endorser: PeerIndex) -> Output {
         Output::RequestEndorsement { of: endorser, announcement: self.announcement.clone() }
     }

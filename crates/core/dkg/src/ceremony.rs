@@ -1,4 +1,5 @@
-//! The ceremony's state machine. All operators go through the same stages. A stage begins only after every operator has reached that stage.
+//! The key ceremony's state machine. All operators go through the same stages, in lockstep: nobody starts work on a stage until everyone
+//! has finished the previous one.
 
 mod draft;
 mod peers;
@@ -21,10 +22,11 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Returns true if the output ends the key ceremony: it reports success or failure, or cleans up after a failure.
+/// Returns true if `output` ends the key ceremony: it reports success or failure, or cleans up after a failure.
 ///
-/// After a restart, the caller replays the ceremony's saved inputs, which produces all earlier outputs again. Of those,
-/// [`Ceremony::resume`] keeps only the final ones, so that the caller still acts on the result without repeating the other steps.
+/// After a restart, the caller replays the ceremony's saved inputs, which produces all earlier outputs again. The caller must still act on
+/// the ceremony's result, but must not repeat the other steps. So [`Ceremony::resume`] keeps a replayed output only if this function
+/// returns true for it.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -35,22 +37,22 @@ pub fn is_final_output(output: &Output) -> bool {
 ///
 /// 1. Create the ceremony with [`new`](Ceremony::new), from a plan (who takes part, and what to produce) and a random seed. Keep the seed
 ///    secret: this node's secret polynomials derive from it.
-/// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. First append each input to a journal on disk, so that a
-///    restarted node cannot contradict what it has sent.
+/// 2. Authenticate the sender of each input, append the input to a journal on disk, and only then pass it to [`step`](Ceremony::step). The
+///    journal keeps a restarted node from contradicting what it has sent.
 /// 3. Carry out the outputs. If an output needs a response, its documentation names the input. Respond to [`Output::Encode`] at once; that
 ///    response needs no journal entry. Pass [`Input::Stored`] only when the result is on disk. In a resharing, pass
 ///    [`Input::HandoverPromised`] only when the last epoch in which the old key shares may sign is on disk.
 /// 4. Decide how long to wait. The ceremony has no timeouts, and [`waiting`](Ceremony::waiting) names the missing operators. Once
 ///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up. A peer may already have a fully signed
-///    cluster lock, and need this node to finish.
+///    cluster lock, so this node must remain able to complete the ceremony.
 ///
-/// After a crash, create the ceremony with the same plan and seed. Replay the journal, and then pass [`Input::Restarted`]. Collect the
-/// outputs and pass them to [`resume`](Ceremony::resume). Carry out only the outputs that it selects.
+/// After a crash, create the ceremony with the same plan and seed. Replay the journal, and then pass [`Input::Restarted`]. Give the outputs
+/// of both steps to [`resume`](Ceremony::resume), which edits the list. Carry out only the edited list.
 ///
 /// # What the ceremony guarantees
 ///
 /// - The same plan, seed and inputs lead to the same state and outputs.
-/// - The work of each stage, such as key generation, begins only when all operators have reached that stage.
+/// - The work of each stage, such as key generation, begins only when all operators have finished the previous stage.
 /// - The cluster lock in [`Output::Store`] is signed by all of its key shares and all of its nodes. From then on, no peer's message can
 ///   make the ceremony fail. An operator that leaves the cluster stores nothing.
 /// - There are no outputs after [`Output::Finished`] or [`Output::Failed`].
@@ -170,8 +172,11 @@ impl Ceremony {
         Some(our_keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether the other operators can collect all signatures for the new cluster lock without further help from this node. That is true
-    /// once this node has signed the lock. If this node is leaving the cluster, it is true once the node has nothing more to sign.
+    /// Whether this node has given all of its signatures for the new cluster lock, so that the other operators may be able to complete the
+    /// lock.
+    ///
+    /// A node that is leaving the cluster does not sign the lock. It counts as having signed once it reaches the last signing stage,
+    /// `Stage::NodeSignatures`.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
@@ -181,9 +186,11 @@ impl Ceremony {
         self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_stage_begun)
     }
 
-    /// In a resharing, returns the last epoch in which the key shares that are being replaced may sign. Returns `None` in other key
-    /// ceremonies, if any node might run Charon, or if the epoch is not known yet. If there is such an epoch, it is known before any
-    /// operator signs the new cluster lock.
+    /// Returns the last epoch in which the old key shares may sign, which the operators of a resharing agree on before anyone signs the new
+    /// cluster lock. Returns `None` until they have agreed.
+    ///
+    /// Always `None` if the ceremony is not a resharing, or if any node might run Charon. A resharing with Charon agrees on no such epoch.
+    /// Instead, all nodes must be stopped for two epochs before the new shares are used.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.handover.last_epoch(&self.plan)
     }
@@ -311,11 +318,11 @@ impl Ceremony {
         }
     }
 
-    /// Returns operators whose partial signatures are still missing in the key ceremony's current stage. An empty list means that this node
-    /// is waiting for none.
+    /// Returns the operators whose partial signatures this node is waiting for in the current stage. The list is empty if it is waiting for
+    /// none.
     ///
-    /// The list may be incomplete. For example, operators send a separate batch of signatures for each deposit amount, such as 1 ETH and 32
-    /// ETH. Only the batch with the most missing signatures is considered.
+    /// A stage can need several batches of signatures from each operator, such as one for 1 ETH deposits and one for 32 ETH deposits. The
+    /// list then covers only the batch with the most missing signatures, and so may be incomplete.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();
@@ -396,10 +403,11 @@ impl Ceremony {
         }
     }
 
-    /// Runs key generation as far as the messages received so far allow. In a resharing, also collects each old operator's report of the
-    /// latest epoch in which it has signed. These reports determine the last epoch in which the old key shares may sign.
+    /// Advances key generation as far as the messages received so far allow. Once the stage is complete, starts building the new cluster
+    /// lock and returns true.
     ///
-    /// Once the keys and all required reports are there, starts building the new cluster lock and returns true.
+    /// In a resharing among Phalanx nodes, the stage also needs a report from every participant that holds old key shares. Each reports the
+    /// latest epoch in which it may have signed, so that the old shares can be set to expire a few epochs later.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {

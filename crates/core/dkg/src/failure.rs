@@ -68,7 +68,8 @@ pub enum Cause {
     /// The dealer's proof of knowledge of its committed secret is invalid. The field is the validator's position in the ceremony.
     #[error("its commitment proof for validator {0} is invalid")]
     Proof(u32),
-    /// The dealer has sent us a share that does not match the dealer's commitment. The field is the validator's position.
+    /// The dealer has sent us a share that does not match the dealer's commitment. The field says which validator's key the share is for,
+    /// as a position among the ceremony's new validators, from 0.
     #[error("the key share it sent us for validator {0} does not match its commitment")]
     Share(u32),
     /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
@@ -140,15 +141,16 @@ pub enum Cause {
     /// The operator did not send a valid signature, made with its node's identity key, of the cluster lock hash that this node computed.
     #[error("its node signed a different cluster lock")]
     NodeSignature,
-    /// The key shares being replaced have already signed in an epoch after their agreed expiry.
+    /// A resharing cannot make the old key shares expire after the agreed epoch, because this node's old shares have already signed in a
+    /// later epoch.
     ///
-    /// The operators compute that expiry from the latest epoch in which each of them says it has signed. So either the key ceremony ran
-    /// past the expiry, or too many operators gave too early an epoch.
+    /// Each operator reports the latest epoch in which it has signed, and the expiry is set a few epochs after those reports. So either the
+    /// key ceremony took longer than that margin, or the reports that determined the expiry were too low.
     #[error(
         "the old key shares should have expired after epoch {last}, but signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
-        /// The last epoch in which the operators agreed to let the old key shares sign. It is earlier than `signed`.
+        /// The agreed expiry: the old key shares were not meant to sign after this epoch.
         last: Epoch,
         /// The latest epoch in which this node has signed with the key shares being replaced.
         signed: Epoch,

@@ -28,8 +28,8 @@ pub(crate) struct Frost {
     polynomials: Vec<Polynomial>,
     commitments: PerOperator<Vec<Commitment>>,
     shares: PerOperator<Vec<SecretKey>>,
-    /// The public keys that each operator claims to have computed: for each validator, its key and the key of that operator's share. They
-    /// are unverified until `is_agreed` compares them with our own results.
+    /// The public keys that each operator claims to have computed. A claim has two keys per validator: the validator's public key, and the
+    /// public key of the operator's own share. A claim is unverified until `is_agreed` compares it with our own results.
     claims: PerOperator<Vec<FrostKey>>,
     computed: Vec<Keys>,
 }

@@ -108,12 +108,12 @@ impl HandoverAgreement {
 
     /// Returns the last epoch in which the old key shares may sign, before the new ones take over. All operators compute the same result.
     ///
-    /// Each holder of old shares reports an upper bound on the epochs in which it has signed. Returns `None` until all have reported. The f
-    /// highest reports are ignored, since up to f operators may lie. The result is the highest remaining report plus a grace period
+    /// Each holder of old shares reports the latest epoch in which it may have signed. Until all have reported, the result is `None`. Up to
+    /// f operators may lie, so the f highest reports are ignored. The result is the highest remaining report plus a grace period
     /// (`NOTICE_EPOCHS`).
     ///
-    /// Liars can still make the result too early. If an honest node has already signed in a later epoch, its slashing protection database
-    /// rejects the result, and the key ceremony fails.
+    /// An ignored report may be true, so the result can be too early. If a node has already signed in a later epoch, its slashing
+    /// protection database rejects the result, and the key ceremony fails.
     pub(crate) fn last_epoch(&self, plan: &Plan) -> Option<Epoch> {
         if !plan.has_handover() || !self.missing(plan).is_empty() {
             return None;
@@ -146,16 +146,16 @@ impl HandoverAgreement {
         self.is_promised = true;
     }
 
-    /// Returns the error for a resharing in which the operators chose too early an expiry for the old key shares. This node's old shares
-    /// have already signed in epoch `signed`, which is after that expiry.
+    /// Builds the error for a resharing that has come too late. The operators agreed on the last epoch in which the old key shares may
+    /// sign. But this node's old shares have already signed in a later epoch, `signed`.
     pub(crate) fn too_late(&self, plan: &Plan, signed: Epoch) -> Failure {
         // This failure arises only after the operators have agreed on the last epoch. So `last_epoch` never returns `None` here.
         let last = self.last_epoch(plan).unwrap_or(Epoch(0));
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Call this after a restart. If the slashing protection database was asked for the latest epoch in which the old key shares may have
-    /// signed, and has not responded, this asks again.
+    /// Pushes `Output::RequestSignedUpTo` again, if this node restarted before it got the response. That output asks the slashing
+    /// protection database for the latest epoch in which the old key shares may have signed. Call this after a restart.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_requested && self.own_signed_epoch.is_none() {
             out.push(Output::RequestSignedUpTo);

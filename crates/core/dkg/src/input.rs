@@ -39,8 +39,7 @@ pub enum Input {
     /// A peer has signed (endorsed) a message that this node wants to broadcast. A broadcast needs every operator's signature, so that its
     /// sender cannot give peers different versions.
     Endorsement {
-        /// The peer that signed the message which this node wants to broadcast. In a key ceremony, a broadcast is valid only once every
-        /// operator has signed it, so that nobody can send different versions to different peers.
+        /// The peer that has endorsed this node's broadcast message by signing it.
         by: PeerIndex,
         /// Identifies which of this node's broadcast messages the peer signed. A node broadcasts at most one message per topic.
         topic: Topic,
@@ -96,8 +95,8 @@ pub enum Input {
     ///
     /// This is the response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo).
     SignedUpTo(Epoch),
-    /// In a resharing, the slashing protection database has durably stored the last epoch in which the old key shares may sign before the
-    /// new ones take over. This is the response to [`Output::PromiseHandover`](crate::Output::PromiseHandover).
+    /// The response to [`Output::PromiseHandover`](crate::Output::PromiseHandover), in a resharing. It confirms that the slashing
+    /// protection database has stored the old key shares' last epoch on disk, and will refuse to let them sign in any later epoch.
     HandoverPromised,
     /// In a resharing, the operators agreed on a last epoch in which the old key shares may sign, but this node's slashing protection
     /// database shows that its shares have already signed in a later one. The field is that later epoch.

@@ -116,7 +116,7 @@ pub struct EndorsedAnnouncement {
     /// The message being broadcast, such as an operator's commitments or public keys, together with its hash. Every operator signed that
     /// hash to show that all of them saw the same content.
     pub announcement: EncodedAnnouncement,
-    /// Each operator's 65-byte signature of `announcement.digest`, the hash of the message.
+    /// The operators' 65-byte signatures of `announcement.digest`, ordered by operator index.
     pub signatures: Vec<Vec<u8>>,
 }
 
@@ -125,7 +125,7 @@ pub struct EndorsedAnnouncement {
 pub struct Share {
     /// The validator's position among the validators that this ceremony creates, from 0.
     pub validator: u32,
-    /// The value of the dealer's polynomial at the member's share number, big-endian.
+    /// The secret share, big-endian. It is the value of the dealer's polynomial at the recipient's share index.
     pub secret: Zeroizing<[u8; 32]>,
 }
 

@@ -44,7 +44,7 @@ pub enum Output {
     /// Send one peer its copy of a message that this node is broadcasting. Emitted for each peer once all operators have signed the
     /// message, which proves that everyone gets the same version.
     Announce {
-        /// The peer to send the announcement to.
+        /// The peer that gets this copy of the broadcast message.
         to: PeerIndex,
         /// The key ceremony message to deliver, such as this node's commitments. It carries every operator's signature, as proof that all
         /// peers get the same version.

@@ -46,8 +46,8 @@ pub(crate) struct Pedersen {
     ceremony_keys: Option<CeremonyKeys>,
     sessions: BTreeMap<Digest, usize>,
     instances: Vec<Instance>,
-    /// The batch of validators being processed, as indices into `instances`, which holds one run of the protocol per validator. All earlier
-    /// runs are complete.
+    /// The batch of validators whose keys are being generated or reshared now, as a range of indices into `instances`. All validators at
+    /// lower indices are finished.
     current: Range<usize>,
     /// Keys are generated for one batch of validators at a time. This is the batch that this node finished last, as a range of indices into
     /// `instances`. A slower peer may still be working on it.
@@ -168,8 +168,11 @@ impl Pedersen {
         Ok(())
     }
 
-    /// Runs key generation for one batch of validators after another, as far as the received messages allow. Returns true once it is
-    /// complete: for every validator, each operator that gets a key share has announced the expected public key for it.
+    /// Advances key generation as far as the received messages allow, one batch of validators after another. Returns true once all
+    /// validators are finished.
+    ///
+    /// A validator is finished when every operator that gets a key share has announced the share's public key, and each announced key
+    /// matches the one that this node computed.
     pub(crate) fn advance(
         &mut self,
         plan: &Plan,
@@ -217,11 +220,11 @@ impl Pedersen {
         &self.generated
     }
 
-    /// Resends the messages that a reconnected peer may have missed. Keys are generated for one batch of validators at a time, and all our
-    /// messages for the current batch are resent.
+    /// Resends our messages for the current batch of validators to the peer `to`, which has reconnected and may have missed them.
     ///
-    /// If the peer has sent nothing for the current batch, it may be stuck in the previous one. So the last message that we sent about each
-    /// validator in that batch is resent too. Other peers must not get these old messages, because Charon would mistake them for new ones.
+    /// If the peer has sent nothing for the current batch, it may be stuck in the previous batch. The peer then also gets our last message
+    /// for each validator of the previous batch. A peer that has begun the current batch must not get those old messages, because Charon
+    /// would take them for messages of the current batch.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         let send = |message: &Arc<PedersenMessage>| Output::Pedersen { to, message: Arc::clone(message) };
         let current = &self.instances[self.current.clone()];
@@ -244,8 +247,10 @@ impl Pedersen {
         self.instances.first().map(Instance::session)
     }
 
-    /// Returns the operators that key generation is waiting for right now. At first, these have yet to announce their ephemeral keys.
-    /// Later, they owe a message for the current batch of validators.
+    /// Returns the operators that key generation is waiting for right now.
+    ///
+    /// Key generation begins once every operator has announced its ephemeral key. Until then, the result is the operators that have not
+    /// announced one. Afterwards, it is the operators whose next message for the current batch of validators is missing.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         if self.ceremony_keys.is_none() {
             // Key generation has not begun, because some operators have yet to announce their ephemeral keys.
@@ -311,11 +316,12 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether the ceremony can stop waiting for `peer` to announce its public key share for the validator at `position`.
+    /// Whether the ceremony can stop waiting for `peer` to announce the public key of its new share of the validator at `position`.
     ///
-    /// - A peer that gets a new share must have announced the expected key.
-    /// - A departing peer has no new share, and must have sent an empty announcement. This matters only to nodes that run Obol's Charon
-    ///   client, which must receive it before the next validator begins. So if all nodes run Phalanx, there is no wait.
+    /// - A peer that gets a new share must have announced the same key that this node computed for that share.
+    /// - A departing peer gets no share, and sends an empty announcement instead. Charon nodes must receive the empty announcement before
+    ///   the next validator begins, so this node waits for it too. If all nodes run Phalanx, nobody waits for a departing peer's
+    ///   announcement.
     fn has_announced_share_key(
         &self,
         plan: &Plan,

@@ -42,8 +42,8 @@ pub(crate) enum Purpose {
     Reshare(Box<OldCluster>),
 }
 
-/// The existing cluster that a key ceremony modifies: its current cluster lock and keys, plus its configuration after the change (the new
-/// cluster definition) and the joining operators.
+/// Describes a change to an existing cluster. Holds the cluster's lock and keys from before the change, the cluster definition for after
+/// the change, and the list of operators that join.
 #[derive(Clone, Debug)]
 pub(crate) struct OldCluster {
     pub(crate) lock: Lock,
@@ -132,9 +132,10 @@ impl Plan {
     }
 
     /// Returns an ID that ties saved state to this key ceremony. Two changes to the same cluster get different IDs if they produce
-    /// different cluster definitions.
+    /// different cluster definitions. Two attempts with the same plan get the same ID.
     ///
-    /// It is computed by hashing two values together: the result of `session()`, and the hash of the new cluster definition.
+    /// The ID is a hash of two values. The first is the current cluster lock's hash in a resharing, and the cluster definition's hash
+    /// otherwise. The second is the hash of the new cluster definition.
     pub fn id(&self) -> Root {
         let parts = [self.session().0, self.new_definition().definition_hash.0].concat();
         Root(hash_bytes(&parts))

@@ -24,8 +24,8 @@ pub(crate) struct Signatures {
     /// The partial signatures that are already decompressed, by what was signed and by operator. Each list has one signature per validator,
     /// in the order of the cluster's validators.
     decoded_sets: BTreeMap<(SignedObject, PeerIndex), Vec<PartialSignature>>,
-    /// The roots that we signed, in the order of the validators. Each root is already hashed to the curve. The hashes are cached because
-    /// hashing costs as much as signing.
+    /// The curve points to which our signing roots hash, in the order of the validators. Verifying the partial signatures needs the same
+    /// points as signing did. The points are cached because hashing to the curve costs as much as signing.
     hashed: BTreeMap<SignedObject, Vec<HashedMessage>>,
 }
 
@@ -59,8 +59,8 @@ impl Signatures {
     /// Stores a peer's partial signatures for later verification. `set` has one signature per validator, all for one purpose, such as
     /// deposits. A second set from this peer for the same purpose is ignored.
     ///
-    /// Verification decompresses the signatures of only a threshold of operators, chosen by `is_in_quorum`. That step is slow. So if the
-    /// peer is one of them and this node has already signed, it is done now, while waiting for other peers.
+    /// Decompressing signatures is slow. So some sets are decompressed here, ahead of verification, while the other peers' sets are still
+    /// on their way.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -217,13 +217,12 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
     }
 }
 
-/// Whether `operator` is one of the `threshold` operators whose partial signatures this node always decompresses into curve points.
+/// Whether this node always decompresses the partial signatures of `operator` in order to verify them. True for `threshold` operators: this
+/// node, and those with neighbouring share numbers.
 ///
-/// These signatures determine what every other operator's signature must be. So the others are checked by computing the expected signature
-/// and comparing bytes, which avoids their slow decompression.
-///
-/// The selected operators include this node and have consecutive share numbers, which makes that computation (Lagrange interpolation)
-/// cheaper.
+/// Decompressing a signature is slow. But any `threshold` partial signatures of a message determine all the others. So for the remaining
+/// operators, this node computes the expected signature and compares the bytes. Consecutive share numbers make that computation (Lagrange
+/// interpolation) cheaper.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };

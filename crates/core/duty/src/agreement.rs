@@ -29,9 +29,11 @@ pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_
 /// for that data. After that, `LATE_RETRY_DELAY_MS` applies.
 const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 
-/// The delay between retries of a failed beacon node request, once the validator client's request for the duty has timed out. Consensus on
-/// an attestation outlasts that request, and may keep running for an epoch. A struggling beacon node must not get a stream of requests for
-/// each such duty.
+/// The delay before this node retries a failed beacon node request for a duty's data, once the validator client has stopped waiting for
+/// that data.
+///
+/// The node keeps retrying because consensus may still need the data. Consensus on one attestation can last a whole epoch, so undecided
+/// duties can pile up. Frequent retries for all of them would flood a struggling beacon node.
 const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
 /// How long after the start of the slot this node waits for its beacon node to build a block. That block is the reference for checking that
@@ -73,8 +75,10 @@ pub(crate) struct Agreement {
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,
-    /// The hash of the data from this node's beacon node, if this node has put that data up for its own PREPARE vote in round 1. For
-    /// attestations, Phalanx's fast protocol runs round 1 without a leader, and each node votes for its own data.
+    /// The hash of the value that this node has chosen to vote for in a leaderless round 1. `Some` does not mean that the vote was sent,
+    /// because the value must first pass validation.
+    ///
+    /// In Phalanx's fast protocol, round 1 of an attestation has no leader. Each node votes for the data from its own beacon node.
     pub(crate) own_vote: Option<Hash>,
     /// True if one of this node's consensus messages has yet to be sent to the peers that speak only the protocol of Obol's Charon client.
     /// They need the full value attached for every hash in the message, and this node was missing one of those values.
@@ -82,16 +86,18 @@ pub(crate) struct Agreement {
     /// Whether nodes may agree to end a stalled consensus round before its timer expires. If so, a high round number does not imply that
     /// much time has passed.
     may_skip: bool,
-    /// When to validate again the consensus proposals that this node has not accepted yet. The time can fall in the middle of a round.
+    /// When this node's validation of proposals may become more lenient, so that it must recheck the proposals that it has not accepted.
+    /// The time can fall in the middle of a round.
     ///
-    /// Until then, the node normally accepts only proposals that match its beacon node's view. Afterwards, if consensus is still undecided,
-    /// it may also accept others, such as an attestation to a head that it does not know (see `Agreement::is_late`).
+    /// At first, the node normally accepts only proposals that match its beacon node's view of the chain. If consensus is still undecided
+    /// at this time, the node may also accept others, such as an attestation to an unknown head (see `Agreement::is_late`).
     pub(crate) relax_at: Option<Time>,
     /// When a validator client's request for this duty's data times out, if it is still unanswered.
     respond_by: Time,
 }
 
-/// What the local beacon node has reported for the duty.
+/// The data that this node has fetched from its beacon nodes for one duty, such as a block or attestation data, and the state of the
+/// requests for it. The node proposes this data in consensus, and checks its peers' proposals against it.
 #[derive(Debug, Default)]
 pub(crate) struct OwnView {
     /// The data that this node proposes in consensus, such as a block or attestation data.
@@ -112,43 +118,43 @@ pub(crate) struct OwnView {
     /// What the builder bid in each candidate block for this duty is worth in Gwei, keyed by block root. A builder may promise a payment on
     /// top of the one that the chain enforces. That promise counts only up to the builder's `trusted_gwei` in the cluster's builder list.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
-    /// The execution payload of each local beacon node's head block, keyed by block root. From Gloas on, a block contains only the hash of
-    /// its payload, which arrives separately and may be missing.
+    /// For the head block of each local beacon node, the hash of its execution payload and whether that payload has arrived. Keyed by block
+    /// root. From Gloas on, a payload travels separately from its block, and may never arrive.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
     /// When to stop waiting for the local beacon node to build a block. Set only while this node needs that block for comparison, to check
     /// that the consensus leader's block builds on the right payload and pays enough.
     pub(crate) compare_at: Option<Time>,
     /// Why the latest data from the local beacon node, such as a block or attestation data, failed this node's own validation.
     pub(crate) refused: Option<Reason>,
-    /// For a payload attestation: the consensus round and time at which the beacon node first returned final data. Before that, the data
-    /// could still change, because the payload or its blobs might yet arrive.
+    /// For a payload attestation: the consensus round and time at which this node first had data to vote for. That can be well after round
+    /// 1, because the node does not vote that a payload or its blobs are missing while they may still arrive.
     ///
-    /// For a fixed number of rounds, a node accepts only proposals that match its own data. For this duty, it counts those rounds from the
-    /// round stored here, instead of from round 1.
+    /// For a fixed number of rounds, a node rejects proposals that differ from its own data. For this duty, those rounds are counted from
+    /// the round stored here.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When this node's first beacon node request for the duty's data succeeded, failed, or took so long that the node stopped waiting for
-    /// it. `None` until then.
+    /// When this node's first attempt to fetch the duty's data succeeded, failed or became overdue. `None` until then.
     pub(crate) responded_at: Option<Time>,
     /// When this node will request a block from its beacon node, if it has postponed that request. It postpones the request when its clock
     /// is ahead of its peers', because the slot has not started for them yet.
     pub(crate) postponed_to: Option<Time>,
-    /// When to give up waiting for the beacon node's response, and tell peers not to wait for this node's consensus vote or proposal. A
-    /// later response is still used.
+    /// When the beacon node request for the duty's data becomes overdue. This node then tells its peers to run consensus without waiting
+    /// for it. The request is not cancelled, and a late response is still used.
     ///
-    /// Not set for a block proposal, because this time would be too late for a peer to take over. Also not set if several beacon nodes are
-    /// queried in parallel, since those requests have their own timer, `fan_out.check_at`.
+    /// Not set for a block proposal, because the timer would fire too late for a peer to propose a block instead. Also not set if several
+    /// beacon nodes are queried in parallel, since those requests have their own timer, `fan_out.check_at`.
     pub(crate) overdue_at: Option<Time>,
     /// Whether this node is currently fetching the duty's data to sign, from one beacon node or from several in parallel.
     pub(crate) fetching: bool,
-    /// The parameters of the latest beacon node request for aggregates or sync contributions.
+    /// The latest request that this node sent to its beacon node for aggregates or sync contributions.
     ///
-    /// More validators may be selected as aggregators while the request is in flight. The parameters show whether the response will be
-    /// missing their aggregates.
+    /// More validators may be selected as aggregators while the request is in flight. So when the response arrives, this node compares the
+    /// stored request with the one that it would send now. If they differ, the response is incomplete.
     pub(crate) requested: Option<Fetch>,
-    /// The aggregates from a beacon node response that is incomplete, because more validators were selected as aggregators after the
-    /// request was sent.
+    /// A beacon node response that lacks some validators' aggregates, kept as a fallback.
     ///
-    /// The node sends a second request, for all aggregators. It proposes the incomplete set only if the second request fails or is overdue.
+    /// This node learns that a validator is an aggregator only once enough nodes have signed the validator's selection proof. If that
+    /// happens after the aggregates were requested, this node requests them again for all aggregators. It uses the incomplete response only
+    /// if the second request fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
     /// The pending requests and the responses so far, when several beacon nodes are queried in parallel for the duty's block or attestation
     /// data.
@@ -172,8 +178,10 @@ impl OwnView {
         self.responded_at.is_some() && self.value.is_none()
     }
 
-    /// Whether this node postponed its block request, and has no block yet. If this node's clock is ahead of its peers', its slot starts
-    /// too early. It then postpones the request until the slot is about to start by the clocks of a quorum.
+    /// Whether this node postponed asking its beacon node for a block, and has no block yet.
+    ///
+    /// A node whose clock is ahead of its peers' clocks would ask too early. So the node postpones the request until the slot is about to
+    /// start for a quorum of the cluster.
     pub(crate) fn awaits_postponed_block(&self) -> bool {
         self.postponed_to.is_some() && self.value.is_none()
     }
@@ -182,9 +190,9 @@ impl OwnView {
 impl Agreement {
     /// Creates the consensus state for `duty`.
     ///
-    /// If a round makes no progress within a timeout, the node asks its peers to skip it. That timeout starts at its base length, doubled
-    /// `doublings` times. The count is carried over from the last decided duty of the same kind, so that a slow network starts with a
-    /// longer timeout.
+    /// `doublings` sets the initial skip timeout, which is how long the node waits in a stalled round before it asks its peers to move to a
+    /// later round. For example, 2 means four times the base timeout. The caller passes the number that it saved from the last decided duty
+    /// of this kind, so that a slow network starts with a longer timeout.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
@@ -227,8 +235,8 @@ impl Agreement {
 
     /// Records that consensus has entered `round`, for the reason given in `cause`.
     ///
-    /// Also counts the round's leader as having had its turn, if it has proposed or a quorum has entered the round with at least
-    /// `rules::least_turn_ms` left. After f + 1 leaders' turns, this node may accept proposals that differ from its beacon node's view.
+    /// Also counts the leader's turn if the leader has already proposed in `round`, or has a quorum and enough time to propose. After
+    /// enough leaders' turns, this node validates proposals more leniently.
     pub(crate) fn enter_round(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
         self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
@@ -238,11 +246,9 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Records a peer's ROUND_CHANGE. Once a quorum has entered the current round with enough time left, that round's leader counts as
-    /// having had a chance to propose. Returns true if this call counted a new leader.
+    /// Records that `peer` has sent a ROUND_CHANGE for `round`. Returns true if one more leader now counts as having had a turn to propose.
     ///
-    /// Any f + 1 leaders include an honest one. After that many, this node may accept proposals that differ from its own beacon node's view
-    /// (see `is_late`).
+    /// The current round's leader counts once a quorum has entered the round, with at least 40% of a round length left.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -253,11 +259,12 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current leader as having had its turn, if a quorum has entered the round at least `rules::least_turn_ms` before the
-    /// round's deadline. After f + 1 leaders' turns, this node may accept proposals that differ from its beacon node's view.
+    /// Adds the current round's leader to `turns`, the leaders that have had a chance to propose. Does so only if at least
+    /// `rules::least_turn_ms` remain until the round's deadline. From round 2 on, a quorum must also have entered the round.
     ///
-    /// It is not enough that this node has timed out and entered the round alone. Byzantine peers could cause that by withholding a
-    /// proposal from just this node.
+    /// This node validates proposals more leniently after f + 1 leaders' turns. Byzantine peers can make this node time out and enter a
+    /// round alone, by withholding a proposal from it. Without the quorum rule, they could make this node lenient before any honest leader
+    /// had a real chance.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -277,13 +284,13 @@ impl Agreement {
         self.turns.insert(self.config.leader(round));
     }
 
-    /// Records the sender's round, and which nodes support which value in the message and its justification.
+    /// Records which round the sender is in, and which nodes support which value in the message and its justification.
     ///
-    /// Returns true if the caller should validate again the values that this node has not accepted. It may now accept one that differs from
-    /// its beacon node's view, for either of these reasons:
+    /// Returns true if the caller should validate again the values that this node has not accepted. That is so after either of two events,
+    /// which can make validation more lenient:
     ///
     /// - Such a value has just gained the support of f + 1 nodes, or of a quorum.
-    /// - Another leader now counts as having had its turn, because a quorum has entered its round with time left to propose.
+    /// - One more leader has had a turn to propose, because a quorum has entered that leader's round in time.
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -307,10 +314,12 @@ impl Agreement {
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
-    /// Returns the earliest time at which this node may accept values that differ from its beacon node's view.
+    /// Returns the time before which `is_late` must stay false, however many rounds have passed. Returns `None` if the protocol cannot skip
+    /// rounds, and so needs no such limit.
     ///
-    /// The node normally waits a fixed number of consensus rounds first. But if nodes can agree to end rounds early, those rounds might
-    /// pass too quickly, so it also waits until this time. Returns `None` if rounds cannot end early.
+    /// This node insists on its own beacon node's view for a fixed number of consensus rounds, before it may accept a proposal that
+    /// differs. Skipping could make those rounds pass almost at once. So the node also waits until the time at which they were scheduled to
+    /// end.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -329,10 +338,11 @@ impl Agreement {
         })
     }
 
-    /// Whether block validation should apply the stricter rule for the first consensus round, and reject a low builder bid. Later, this
-    /// node may accept such a bid so as not to miss the proposal.
+    /// Whether consensus is still early enough for this node to reject a block for its low builder bid. Later, the node may accept such a
+    /// block so as not to miss the proposal.
     ///
-    /// True in round 1. If nodes can agree to end rounds early, it stays true until round 1's original deadline.
+    /// True in round 1. If round skipping is on, round 1 can end early. The result then stays true in later rounds, until round 1's
+    /// scheduled deadline.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
@@ -357,19 +367,21 @@ impl Agreement {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
 
-    /// Returns until when this node waits for its beacon node to build a block. It needs that block as a reference, to check that the
-    /// consensus leader's block builds on the right payload and pays enough.
+    /// Returns the time at which this node stops waiting for its beacon node to build a block.
+    ///
+    /// The node compares that block with the consensus leader's. The comparison shows whether the leader's block skips its parent's
+    /// payload, or pays the validator too little. After this time, the node validates the leader's block without a comparison.
     pub(crate) fn own_block_by(&self) -> Time {
         let timeout_ms = if self.own.has_failed() { FAILED_BLOCK_TIMEOUT_MS } else { OWN_BLOCK_TIMEOUT_MS };
         self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
     }
 
-    /// Returns the result of looking up `block` in the local beacon node's chain:
+    /// Returns where `block` lies in the local beacon node's chain. The result has one field for each kind of proposal:
     ///
-    /// - If it is the parent of a proposed block: how many later blocks the proposal would orphan.
-    /// - If it is the head that a proposed attestation votes for: the target checkpoint on its branch.
+    /// - `later_blocks`, if `block` is the parent of a proposed block: how many blocks the proposal would orphan.
+    /// - `checkpoint`, if `block` is the head in a proposed attestation: the target checkpoint on that head's branch.
     ///
-    /// If no lookup has finished, returns the default, which never causes a proposal to be rejected.
+    /// Until the lookup has finished, the fields are 0 and `None`, which never causes a proposal to be rejected.
     pub(crate) fn position(&self, block: &Root) -> BlockPosition {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
@@ -398,8 +410,10 @@ impl Agreement {
         self.values.get_open(hash)
     }
 
-    /// Consensus votes refer to duty data by its hash, so this node can receive votes for data that it does not have. If the local beacon
-    /// node has returned data with such a hash, this stores that data for use in consensus and returns true.
+    /// Copies the data from this node's beacon node into `values`, if peers have already voted for that data and `values` has only its
+    /// hash. Returns true if it copied the data.
+    ///
+    /// Consensus votes carry only a hash, so a vote can arrive before this node has the data itself.
     pub(crate) fn supply_own_value(&mut self) -> bool {
         let Some(own) = &self.own.value else { return false };
         if !self.values.is_missing(&own.hash) {
@@ -411,8 +425,8 @@ impl Agreement {
 
     /// Records that the beacon node request for the duty's data has ended.
     ///
-    /// For attestations and payload attestations, this also lets the node ask its peers at once for data that they voted for and that it
-    /// lacks. It had postponed that, in case its own beacon node returned the same data.
+    /// For attestations and payload attestations, a peer's vote may name a hash whose data this node lacks. This node waits briefly before
+    /// asking its peers for that data, because its own beacon node will probably return the same. This function ends that wait early.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;

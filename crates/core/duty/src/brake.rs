@@ -44,10 +44,11 @@ pub struct Brake {
     is_engaged: bool,
     /// How many operators must report the same validator as slashed before this node stops its duties.
     needed: usize,
-    /// The cluster's validators that this node's own beacon nodes show as slashed. To ignore long-past slashings, an exited validator is
-    /// included only if this process saw it before it was slashed.
+    /// The cluster's validators that this node's own beacon nodes show as slashed. The node stops its duties once enough operators report
+    /// the same validator, and this set counts as the local operator's report.
     ///
-    /// The node stops its duties once enough operators report the same validator. This set is its own operator's report.
+    /// Long-past slashings must not count. So a validator that has exited is included only if this process has also seen that validator
+    /// unslashed.
     seen: BTreeSet<ValidatorIndex>,
     /// Each peer's latest report of slashed validators, and when the report arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
@@ -86,8 +87,11 @@ impl Brake {
 
     /// Returns the slashed validators to report to peers, except those that this node's operator has acknowledged.
     ///
-    /// This includes slashings stored on disk, which can no longer be detected once the validator has exited. Passing them on cannot spread
-    /// a lie, because each was seen by this node's beacon nodes or by at least one honest operator.
+    /// The report includes the slashings stored on disk. After a restart, a node ignores exited validators when it looks for slashings, so
+    /// it might not find those slashings again.
+    ///
+    /// Faulty peers cannot get a false slashing passed on this way. A slashing is stored only if this node's beacon nodes showed it, or if
+    /// more operators reported it than can be faulty.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -107,18 +111,20 @@ impl Brake {
         self.size() > before
     }
 
-    /// Replaces the set of validators that the local beacon nodes show as slashed, which counts as this operator's report. If enough
-    /// operators now report the same new slashing, this node stops its duties.
+    /// Replaces the set of validators that this node's beacon nodes show as slashed. This node stops its duties if enough peers also report
+    /// one of those validators, unless that slashing is already stored or acknowledged. In a cluster of four, one peer is enough.
     ///
-    /// Returns true if the persistent list of slashed validators (`BrakeRecord`) has grown, and so must be saved.
+    /// Returns true if the persistent list of slashed validators (`BrakeRecord`) has grown, and so must be saved. The list grows only if
+    /// duties are stopped, by this call or an earlier one.
     pub fn see(&mut self, slashed: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         self.seen = slashed;
         let confirmed = self.confirmed(&self.seen, now);
         self.engage(confirmed)
     }
 
-    /// Replaces the set of validators that `peer` reports as slashed. This node stops its duties if the same new slashing is now reported
-    /// by more operators than may be faulty, and by at least two.
+    /// Replaces the set of validators that `peer` reports as slashed. If f + 1 operators, and at least two, now report the same validator,
+    /// this node stops its duties. Here f is the number of faulty nodes tolerated. Slashings that this node has already stored, or that its
+    /// operator has acknowledged, are ignored.
     ///
     /// Returns true if the persistent list of slashed validators (`BrakeRecord`) has grown, and so must be saved.
     pub fn record_report(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
@@ -128,10 +134,10 @@ impl Brake {
         !confirmed.is_empty() && self.engage(confirmed)
     }
 
-    /// Returns the `candidates` that are newly confirmed as slashed. Confirmation takes reports from f + 1 operators, where f is the number
-    /// of faulty nodes tolerated, and from at least two unless the cluster has only one.
+    /// Returns the `candidates` that enough operators report as slashed, counting this node's own report. Leaves out the slashings that
+    /// this node has already stored, or that its operator has acknowledged.
     ///
-    /// Validators whose slashing this node has already stored, or its operator has acknowledged, are left out.
+    /// Enough means f + 1, where f is the number of faulty nodes tolerated. The minimum is two, except in a cluster of one node.
     fn confirmed(&self, candidates: &BTreeSet<ValidatorIndex>, now: Time) -> Vec<ValidatorIndex> {
         let reporters = |index: &ValidatorIndex| {
             let counts = |(at, report): &&(Time, BTreeSet<ValidatorIndex>)| {
@@ -145,12 +151,12 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// Stops all duties (engages the brake) if `confirmed` is not empty. `confirmed` lists the validators that enough operators have
-    /// reported as slashed. Returns true if `self.record` has changed and must be saved.
+    /// Stops all duties if `confirmed` is not empty. `confirmed` lists the validators that enough operators have reported as slashed.
+    /// Returns true if the persistent list of slashings, `self.record`, has grown and must be saved.
     ///
-    /// While duties are stopped, the record also takes in every slashing that only the local beacon nodes show. The operator, who must
-    /// acknowledge the slashings to resume, can then do so all at once. Peers' reports are limited in length, and may cover only part of a
-    /// mass slashing.
+    /// While duties are stopped, every slashing that the local beacon nodes show is added to the list too, even if `confirmed` is empty.
+    /// The operator can then acknowledge a mass slashing all at once. Otherwise the peers' reports, which are limited in length, would
+    /// confirm it in batches, and each batch would stop the node again.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

@@ -16,8 +16,8 @@ pub enum BuilderStance {
     /// A peer that runs Phalanx 0.6.0 reports this variant even if it only copied the setting from other nodes. Its setting then counts as
     /// an explicit choice.
     Chosen(bool),
-    /// The operator has not set whether to accept builder blocks, so the node accepts them if more than half of all operators have enabled
-    /// them explicitly. Holds true if the node currently accepts builder blocks.
+    /// The operator has not set whether to accept builder blocks, so the node follows the other operators. It accepts builder blocks if
+    /// more than half of all operators have enabled them explicitly. The `bool` is whether the node accepts them at present.
     Followed(bool),
 }
 
@@ -52,14 +52,14 @@ impl BuilderSetting {
         self.stances[&self.me].is_on()
     }
 
-    /// Records whether a peer accepts builder blocks. Unless this node's operator has chosen a setting, this node follows its peers:
+    /// Records a peer's builder setting. If this node's operator has chosen no setting, this node then follows the majority:
     ///
-    /// - It turns builder blocks on once more than half of all operators have enabled them explicitly.
-    /// - It turns them off once at least half of the cluster are peers known not to have enabled them explicitly.
-    /// - Otherwise it keeps its current value.
+    /// - On, if more than half of all operators have explicitly enabled builder blocks.
+    /// - Off, if the peers that report no such explicit opt-in make up at least half of the cluster.
+    /// - Otherwise unchanged.
     ///
-    /// A single peer must never be able to turn them on. Before Gloas, nodes do not check that a builder block pays the validator's fee
-    /// recipient. So a consensus leader could pass off its own block as a builder's and keep the fees.
+    /// A single peer must never be able to turn builder blocks on. Before Gloas, nodes do not check that a builder block pays the
+    /// validator's fee recipient. So a consensus leader could pass off its own block as a builder's and keep the fees.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;
@@ -79,8 +79,10 @@ impl BuilderSetting {
         }
     }
 
-    /// Returns the nodes that refuse to sign builder blocks, if there are so many that the rest cannot reach `threshold`. Otherwise the
-    /// result is empty. It is also empty if no operator has explicitly enabled builder blocks.
+    /// Returns the nodes that keep the cluster from signing builder blocks. These are the nodes known to have builder blocks off, whether
+    /// by their operator's choice or by default.
+    ///
+    /// The result is empty if the remaining nodes can still reach `threshold`, or if no operator has asked for builder blocks.
     pub fn blocking_nodes(&self, threshold: usize) -> BTreeSet<PeerIndex> {
         let refusing = self.nodes_without_builders();
         let leave_too_few = refusing.len() > self.nodes.saturating_sub(threshold);

@@ -63,8 +63,11 @@ impl Heads {
         }
     }
 
-    /// Returns `Some(true)` if the block is a beacon node's verified head, `Some(false)` if it was only announced as optimistic, and `None`
-    /// otherwise.
+    /// Returns whether an execution client has verified `block`, as far as the beacon nodes' head events show:
+    ///
+    /// - `Some(true)`: the block is the current, non-optimistic head of at least one beacon node.
+    /// - `Some(false)`: the block was recently announced as an optimistic head, and is not known to be verified.
+    /// - `None`: the head events do not tell.
     pub(crate) fn verdict(&self, block: Root) -> Option<bool> {
         let is_verified = self.is_verified(block);
         if is_verified || self.unverified.contains(&block) { Some(is_verified) } else { None }
@@ -123,12 +126,14 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
     (Arc::new(built), None)
 }
 
-/// Whether this payload attestation data can no longer change, so that this node may propose it in the cluster's consensus:
+/// Whether this payload attestation data can no longer change, so that this node may propose it in the cluster's consensus. The answer
+/// depends on the data's two flags:
 ///
-/// - Payload and blobs present: final at once.
-/// - Blobs missing: final when the payload attestation is due, because they may arrive until then.
-/// - Only the payload missing: final midway between the payload's deadline and the attestation's. The margin lets the beacon node finish
-///   importing a payload that arrived just in time.
+/// - `payload_present` and `blob_data_available` are both true: final at once.
+/// - `blob_data_available` is false, whatever the other flag says: final when the payload attestation is due, because blobs may arrive
+///   until then.
+/// - Only `payload_present` is false: final midway between the payload's deadline and the attestation's. The margin lets the beacon node
+///   finish importing a payload that arrived just in time.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);

@@ -1,19 +1,16 @@
-//! Checks the node's clock against the machine's wall time, the peers' clocks and the head of the chain.
+//! Checks the node's clock against wall time, the peers' clocks and the chain head.
 //!
-//! The node keeps its own monotonic clock, which is set from wall time at startup and normally follows it only in small steps. The two
-//! diverge after the machine sleeps, or when wall time is set incorrectly.
+//! The node's clock is monotonic, and is set from the machine's wall time at startup. The two diverge if the machine sleeps or wall time is
+//! changed. The peers' clocks then show which of the two is right. At most f nodes are faulty, so any f + 1 peers include an honest one.
 //!
-//! The peers' clocks show which one is right. With at most f faulty nodes, any f + 1 peers include an honest one. The measurements are used
-//! as follows:
+//! If the node's clock is behind by less than a slot, it jumps forward once f + 1 peers agree with wall time. If it stays a slot or more
+//! away from wall time, the node restarts to reset it. There is no restart while most peers show that wall time is wrong.
 //!
-//! - **Trusting the clock.** At startup, the node checks whether its slashing protection database was rolled back. That check may rely on
-//!   the node's clock once f + 1 peers are within a quarter of a slot of it, and the chain head is recent.
-//! - **Warning.** The operator is warned if most peers are more than a second away from wall time or from the node's clock.
-//! - **Proposing.** A request for a block waits until the slot is about to start by the clocks of a quorum of nodes.
-//! - **Catching up.** The node's clock jumps forward to wall time if it is behind by less than a slot, and f + 1 peers agree with wall
-//!   time.
-//! - **Restarting.** If its clock stays a slot or more away from wall time, the node restarts to reset it, unless most peers show that wall
-//!   time is wrong. It waits 10 seconds first if f + 1 peers agree with wall time, and 90 otherwise.
+//! The node also uses the comparisons to:
+//!
+//! - Warn the operator of a wrong clock.
+//! - Delay a block request if the node's clock is ahead of the peers'.
+//! - Confirm the clock at startup. The check for an outdated slashing DB needs the time to work out what the node may already have signed.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +19,12 @@ use qbft::{PeerIndex, Time};
 
 use crate::window::Window;
 
-/// The clock offset above which duties are missed and the operator is warned. A consensus round takes about this long.
+/// How far the local time may differ from most peers' clocks before the operator is warned. A consensus round lasts about a second. With a
+/// larger offset, this node is in a different round from its peers, and can miss duties.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// How far the node's monotonic clock must fall behind the system clock before it may jump forward, in nanoseconds. Smaller lags are
-/// corrected gradually, which would take ten seconds for a lag of this size.
+/// The smallest lag behind the system clock, in nanoseconds, that the node may correct by moving its internal clock forward in one jump.
+/// The node corrects smaller lags gradually, which takes up to ten seconds.
 const LAG_NS: i64 = 500_000_000;
 
 /// The interval, in seconds, at which the peers' clocks are measured while the node's internal clock is behind the system clock, as after a
@@ -41,10 +39,11 @@ const BETWEEN_MEASUREMENTS: u32 = 10;
 /// The two clocks are compared once per second, so this is also the number of comparisons.
 const COMPARISONS: u32 = 10;
 
-/// For how many seconds the node's internal clock must stay a slot or more away from the system clock before the node restarts to adopt the
-/// system time. Applies if too few peers confirm the system time. Otherwise the shorter `COMPARISONS` applies.
+/// How many seconds a clock mismatch must last before the node restarts, if fewer than f + 1 peers confirm the system clock. The clocks are
+/// compared once per second.
 ///
-/// The node does not restart at all while most of the peers' clocks that it has sampled contradict the system time.
+/// A mismatch means that the node's internal clock is a slot or more away from the system clock. The restart sets the internal clock to the
+/// system time.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -81,7 +80,11 @@ pub(crate) enum ClockAction {
     Restart,
 }
 
-/// Classifies the difference between the machine's system clock (wall time) and the monotonic clock that the node sets from it at startup.
+/// How far the node's internal clock is from the system clock, which determines how the node corrects it: gradually, with a jump, or by
+/// restarting.
+///
+/// The internal clock is the system time at startup plus the monotonic time elapsed since. So a gap opens if the machine sleeps or the
+/// system time is changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
     /// The node's clock matches wall time, or is close enough for gradual adjustment to correct it.
@@ -89,8 +92,8 @@ enum Gap {
     Small,
     /// The node's monotonic clock is behind the system clock by at least half a second (`LAG_NS`), but less than a slot.
     Lag,
-    /// The node's own clock is a slot or more ahead of or behind the system clock. It is set from the system clock at startup, but does not
-    /// follow its jumps.
+    /// The node's internal clock is a slot or more ahead of or behind the system clock. This happens if the machine sleeps or the system
+    /// time is changed, because the internal clock is monotonic and does not follow such jumps.
     Wide,
 }
 
@@ -117,12 +120,12 @@ pub(crate) struct Clocks {
     gap: Gap,
     /// For how many seconds the node's monotonic clock has been out of step with the system clock. Zero while the two are close.
     ///
-    /// The count restarts whenever `gap` changes, for example when a small lag grows to a slot or more.
+    /// The count restarts when the mismatch changes category (`Gap`), for example from less than a slot to a slot or more.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
-    /// When the node's clock was first found to be right: enough peers' clocks agreed with it, and the chain head was recent according to
-    /// it. `None` until then. See `is_confirmed`.
+    /// When the node's clock was first confirmed, or `None` until then. Two things must hold for that. Enough peers agree with the clock
+    /// that at least one of them is honest. And by this clock, the chain head is neither in the future nor more than an epoch old.
     confirmed_at: Option<Time>,
 }
 
@@ -174,10 +177,10 @@ impl Clocks {
         self.head = Some(slot);
     }
 
-    /// Forgets a disconnected peer's clock offset, because its clock may be adjusted before it returns.
+    /// Forgets a disconnected peer's clock offset, because the peer's clock may be adjusted before it returns.
     ///
-    /// If this node's monotonic clock and the system clock currently disagree, it still remembers which of them the peer was closer to. The
-    /// peers decide whether the node adopts the system time, so a short network outage must not erase their objections.
+    /// The peer's verdict on this machine's system clock is kept. Suppose the system time is changed to a wrong value, and the peers'
+    /// clocks show that it is wrong. If a short network outage erased that evidence, the node would restart and run on the wrong time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -208,11 +211,11 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// Returns when the node's clock was first found to agree with the peers' clocks and the chain head, or `None` if that has not happened
+    /// Returns when the node's clock was first found to agree with the peers' clocks and the chain head. `None` if that has not happened
     /// yet.
     ///
-    /// The confirmation never expires. The node keeps its own internal clock, which does not follow a sudden change of the system clock. It
-    /// only jumps forward, to a time that peers confirm.
+    /// The confirmation lasts for the life of the process. The node keeps its own monotonic clock, which follows a jump of the system time
+    /// only if peers confirm the new time.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);
@@ -226,11 +229,11 @@ impl Clocks {
         self.confirmed_at.is_some()
     }
 
-    /// Whether the peers' clocks show that the local time is wrong. True if the clocks of at least `needed` peers have been measured, and
-    /// most of them differ from the local time by more than a second (`WARNING_NS`).
+    /// Whether the peers' clocks show that this node's time is wrong. True if at least `needed` peers have been measured, and more than
+    /// half of all measured peers disagree with this node.
     ///
-    /// There are two local times: the node's internal clock, and the system clock, which the validator client uses. A peer counts if it
-    /// differs from either one.
+    /// This node has two clocks: its internal clock, and the system clock that the validator client uses. A peer disagrees if its clock is
+    /// more than a second (`WARNING_NS`) away from either of the two.
     pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
         let offsets =
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
@@ -241,8 +244,11 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
-    /// Returns a lower bound on the time from when a slot starts by this node's clock until it has started for a quorum of the cluster's
-    /// `nodes`. Zero if this node's clock is not ahead. Unmeasured peers are assumed to be on time.
+    /// Returns how far this node's clock is ahead of a quorum of the cluster's `nodes`, or zero if it is not ahead. With a lead of 300 ms,
+    /// a slot starts here 300 ms before it has started for a quorum.
+    ///
+    /// The result is a lower bound. Each measurement's uncertainty is subtracted from the lead, and an unmeasured peer is assumed to have
+    /// the same time as this node.
     pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
         let samples = self.peers.values().filter_map(|clock| clock.sample);
         let mut leads_ns: Vec<i64> =
@@ -288,10 +294,11 @@ impl Clocks {
         }
     }
 
-    /// Decides what to do when the node's internal clock has fallen behind the system clock, as after a short suspend.
+    /// Returns what the caller should do about an internal clock that has fallen behind the system clock, as after a short suspend.
     ///
-    /// If more than `faults` peers agree with the system clock, the internal clock is to jump forward to it. To the duty engine, that looks
-    /// as if the process had been suspended. Until then, the node periodically measures the peers' clocks again.
+    /// - `CatchUp`, if more than `faults` peers agree with the system clock. The caller must then move the internal clock forward to the
+    ///   system time.
+    /// - Otherwise `MeasurePeers` at regular intervals, to get fresh readings of the peers' clocks, and `Nothing` in between.
     fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();

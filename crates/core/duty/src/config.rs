@@ -83,8 +83,10 @@ impl ValidatorConfig {
         self.previous_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
-    /// Lets this validator's blocks pay `published`, as well as the current fee recipient, until the end of `epoch`. Use this for an
-    /// address that the validator has already announced to builders in its proposer preferences, since their bids will pay that address.
+    /// Accepts the address `published` as an additional fee recipient when this validator's blocks are validated, until the end of `epoch`.
+    ///
+    /// Use this for an address that the validator has already announced to builders in its proposer preferences. The builders' bids will
+    /// pay that address even if the fee recipient has changed since.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
             self.previous_recipients.push((published, epoch));

@@ -45,7 +45,8 @@ pub struct DoppelgangerCheck {
     quiet_epochs: u64,
     /// The epoch to check next.
     next: Epoch,
-    /// Whether the beacon node request for the validators' liveness is in flight, for the epoch to be checked next (the `next` field).
+    /// Whether a liveness request to the beacon node is in flight. The request asks which validators were active in the epoch that is being
+    /// checked.
     is_requested: bool,
     /// The validators for which another client has attested.
     found: BTreeSet<GroupKey>,
@@ -58,16 +59,17 @@ pub struct DoppelgangerCheck {
     /// A node restored from a backup verifies such samples against the public key shares in its cluster lock. A valid signature shows that
     /// the peer still uses the same set of key shares as the backup.
     sampled: BTreeMap<PeerIndex, Slot>,
-    /// For each peer, the latest epoch in which one of its partial signatures verified against this node's cluster lock. The peer then had
-    /// key shares from the same lock.
+    /// For each peer, the latest epoch in which it sent a partial signature that is valid under this node's cluster lock.
     ///
-    /// After a restore from a backup, the doppelganger check must rule out that the cluster now signs with newer key shares. It ends once a
-    /// signing threshold of peers have signed with this lock's shares in one epoch.
+    /// Used only after a restore from backup. The cluster may have replaced its key shares since the backup, so the doppelganger check also
+    /// keeps the node from signing with outdated shares. The check ends once a signing threshold of peers have sent valid signatures in the
+    /// same epoch.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers that may be about to switch to new key shares.
+    /// The peers that may be about to switch to new key shares. Their signatures do not count towards ending the doppelganger check after a
+    /// restore from backup.
     ///
-    /// A node restored from a backup ends its doppelganger check once enough peers sign with shares from its cluster lock. These peers'
-    /// signatures are ignored. The backup has no record of the switch, so this node would keep signing with the old shares after it.
+    /// A restored node takes its peers' signatures as evidence that its own key shares are still in use. But its backup has no record of a
+    /// coming switch. If the node trusted a peer that then switched, the node would carry on signing with the old shares.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -76,14 +78,14 @@ pub struct DoppelgangerCheck {
 pub enum DoppelgangerEnd {
     /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
     Quiet,
-    /// The check ended because enough peers are signing attestations. The cluster's own attestations now appear on chain, so the node would
-    /// never see an epoch without any.
+    /// Enough peers are already signing attestations. The cluster's own attestations now appear on chain, so waiting for an epoch without
+    /// attestations would take forever.
     ///
-    /// Normally f + 1 peers are enough, where f is the number of faulty nodes tolerated. One of them is honest, and has passed or disabled
-    /// its own check.
+    /// Normally f + 1 peers are enough, where f is the number of faulty nodes tolerated. At least one of them is honest. So either that
+    /// peer has passed its own doppelganger check, or its operator has chosen to sign without one.
     ///
-    /// A node restored from a backup waits for as many peers as the signing threshold, because a smaller group could have the same outdated
-    /// key shares as it does.
+    /// A node restored from a backup needs as many peers as the signing threshold. A smaller group could be using the same outdated key
+    /// shares as the restored node.
     PeersSign,
 }
 
@@ -125,8 +127,11 @@ impl DoppelgangerCheck {
         self.is_requested && epoch == self.next
     }
 
-    /// Records which validators attested in the epoch whose liveness was last requested. Returns true if the check is over, because enough
-    /// consecutive epochs had no attestations. `None` means that the beacon node could not tell, which restarts that count.
+    /// Records `live`, the validators that attested in the epoch whose liveness was last requested. Pass `None` if the beacon node could
+    /// not tell.
+    ///
+    /// Returns true if the doppelganger check is over, because enough consecutive epochs had no attestations. An epoch reported as `None`
+    /// restarts that count, as does an epoch with attestations.
     pub fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
         self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
         self.found.extend(live.into_iter().flatten());
@@ -135,23 +140,23 @@ impl DoppelgangerCheck {
         self.quiet_epochs >= self.needed_epochs
     }
 
-    /// Records that a peer has sent partial attestation signatures. `faults` is the number of faulty nodes tolerated.
+    /// Records that `peer` has sent partial attestation signatures. Returns true if that ends the doppelganger check.
     ///
-    /// Returns true if the doppelganger check is over because more than `faults` peers are signing. One of them is honest and runs the same
-    /// validators, so this node can rely on that peer's doppelganger check.
+    /// The check ends once more than `faults` peers are signing, where `faults` is the number of faulty nodes tolerated. One of those peers
+    /// is honest and runs the same validators, so this node can rely on that peer's check.
     ///
-    /// Always false if this node was restored from a backup. It must then also learn that its key shares have not been replaced: see
-    /// `note_verified_peer`.
+    /// Always returns false after a restore from backup, because a resharing may have made the restored key shares obsolete. Only verified
+    /// signatures count in that case, through `note_verified_peer`.
     pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, faults: usize) -> bool {
         self.signing_peers.insert(peer);
         !self.is_restored && self.signing_peers.len() > faults
     }
 
-    /// Returns true if the peer's partial attestation signature for `slot` should be verified. To limit the work, this is true at most once
-    /// per peer and slot.
+    /// Whether to use this peer's partial attestation signature for `slot` to test that the peer and this node have key shares from the
+    /// same cluster lock. The test is separate from the normal verification of signatures.
     ///
-    /// Always false unless this node was restored from a backup. A restored node's key shares may have been replaced since, and a valid
-    /// signature shows that the peer still uses the same set of shares.
+    /// Only a node restored from a backup runs the test, because the cluster may have replaced its shares since the backup. To limit the
+    /// work, this returns true at most once per peer and slot.
     pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
         let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
         if is_due {
@@ -160,40 +165,40 @@ impl DoppelgangerCheck {
         is_due
     }
 
-    /// Records that the peer signed an attestation with its key share from this node's cluster lock.
+    /// Records that `peer` sent a partial attestation signature in `epoch` that is valid under this node's cluster lock. Returns true if
+    /// that ends the doppelganger check.
     ///
-    /// Returns true if the doppelganger check is over, because `threshold` peers have done so in `epoch`. Those peers can already sign for
-    /// the validators without this node, so its signatures add no risk.
+    /// After a restore from backup, the check keeps this node from signing with key shares that the cluster has replaced. The check ends
+    /// once `threshold` peers have sent valid signatures in the same epoch. Those peers can already sign for the validators on their own,
+    /// so joining them adds no risk.
     ///
-    /// Peers that may be about to switch to new key shares (see `doubt_peers`) are not counted, because the shares that they sign with may
-    /// soon be obsolete.
+    /// Peers passed to `doubt_peers` are not counted, because they may be about to switch to new shares.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers whose signatures cannot end the doppelganger check after a restore from backup.
+    /// Sets the peers whose signatures cannot end the check after a restore from backup. Pass each peer that has scheduled a switch to new
+    /// key shares, or has not reported its cluster lock.
     ///
-    /// Normally, peers that sign with shares from this node's cluster lock show that its shares are still current. Pass the peers that may
-    /// be about to switch to new shares: those that have scheduled a switch, and those that have not reported their cluster lock. The
-    /// backup has no record of the switch, so this node would keep using its old shares after it.
+    /// A restored node may have outdated key shares. So it normally waits until it sees enough peers sign with the same set of shares. A
+    /// peer that is about to switch is misleading evidence: the peer will soon stop using the old shares, but the restored node would carry
+    /// on.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for a duty that the doppelganger check holds back. The check is enforced together with slashing
-    /// protection, and is reported with its reasons:
+    /// Returns the `Reason` to report for a duty that the doppelganger check holds back.
     ///
-    /// - `LedgerUnwitnessed` (the slashing DB is not confirmed to be up to date), if the check is running because the node was restored
-    ///   from a backup.
-    /// - `LedgerRefused` (the slashing DB refused to sign) otherwise.
+    /// The check has no `Reason` of its own, so it borrows one from slashing protection. That is `LedgerUnwitnessed` ("the slashing DB may
+    /// be an outdated copy") after a restore from backup, and `LedgerRefused` otherwise.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }
 
-    /// Returns why validator `key` may not sign. No validator may while the doppelganger check runs. The reason is `SignedElsewhere` if
-    /// another client was seen attesting for this one, and otherwise `DoppelgangerCheck`.
+    /// Returns why validator `key` may not sign while the doppelganger check runs. That is `SignedElsewhere` if another client was seen
+    /// attesting for `key`, and `DoppelgangerCheck` for every other validator.
     pub(crate) fn rejection(&self, key: &GroupKey) -> Rejection {
         if self.found.contains(key) { Rejection::SignedElsewhere } else { Rejection::DoppelgangerCheck }
     }

@@ -19,11 +19,11 @@ const MAX_REQUESTS: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// The duties that may be waiting for a timer or for the slashing DB's permission to sign, or may hold a validator client's request.
-    /// For speed, only this small set is scanned for timers and requests.
+    /// The duties that may still need attention, for example because they have a timer set or hold a validator client's request. Scans look
+    /// only at this small set instead of at `all`.
     ///
-    /// A duty is added whenever it is borrowed mutably, since it might then start waiting. Those that are not waiting are removed when
-    /// `is_quiet` next recomputes the earliest timer.
+    /// The set may contain idle duties, but never lacks a waiting one. A duty is added whenever its state is borrowed mutably, because the
+    /// borrower might make the duty wait. Idle duties are pruned lazily, in `is_quiet`.
     waiting: BTreeSet<Duty>,
     /// The cached time of the earliest timer of any duty, before which nothing is due. Reset to `None` whenever a duty may have been
     /// modified, and recomputed by `is_quiet`.
@@ -67,10 +67,10 @@ impl Duties {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// Returns the active duties for which `is_meant` returns true.
+    /// Returns the duties that match `is_meant`, searching only those that may be waiting. A duty is waiting if it is in consensus, or has
+    /// a timer, a postponed slashing protection check or an unanswered validator client request.
     ///
-    /// For speed, `is_meant` is tested only on duties that were recently modified, or that have a pending timer, slashing protection check
-    /// or validator client request.
+    /// The search covers every waiting duty, but skips most idle ones for speed. So pass a predicate that no idle duty matches.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
@@ -125,8 +125,7 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Returns true if the earliest timer of any duty is still in the future at `now`, or there is none. `window` provides the chain's slot
-    /// timing.
+    /// Returns true if no duty has a timer, such as a consensus round timeout or a retry, that is due at `now`.
     pub(crate) fn is_quiet(&mut self, now: Time, window: &Window) -> bool {
         let Duties { all, waiting, quiet_until } = self;
         let until = quiet_until.get_or_insert_with(|| {

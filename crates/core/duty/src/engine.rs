@@ -110,8 +110,8 @@ pub struct OpenDuty {
 /// # Startup
 ///
 /// 1. Create the engine with [`new`](Engine::new).
-/// 2. If the previous run saved a record of what the peers signed, pass it to [`remembering`](Engine::remembering) before any input. Peers
-///    rely on that record to detect that their slashing DB is outdated.
+/// 2. If the previous run saved a record of what the peers signed, pass it to [`remembering`](Engine::remembering) before any input. Each
+///    peer asks this node for its part of that record, to check that its own slashing DB is up to date.
 /// 3. Pass in [`Input::Tick`], which makes the engine request the duties.
 /// 4. Pass in the rest of the saved state: the record of slashed validators ([`Input::Brake`]), changed fee recipients
 ///    ([`Input::FeeRecipients`]), and aggregator selection proofs ([`Input::Partials`]).
@@ -135,7 +135,8 @@ pub struct OpenDuty {
 /// - It sends a partial signature of an attestation or a block only after the slashing DB has allowed that signing root
 ///   ([`Input::Permitted`]).
 /// - It responds to each validator client request with an [`Output::Respond`], which is a rejection if the request timed out.
-/// - It abandons a job that verifies or combines signatures two slots after the slot in which the job started, and ignores a later result.
+/// - It does not wait forever for signatures to be verified or combined. If such a job starts in slot n, the engine abandons the job in
+///   slot n + 2, and ignores a later result.
 /// - It sends no consensus votes for a slot that started before the engine was created, since the previous run may have voted in that slot.
 pub struct Engine {
     config: Config,
@@ -146,7 +147,8 @@ pub struct Engine {
     began: Time,
     /// When this node first connected to a peer.
     first_connected: Option<Time>,
-    /// When this node was asked to shut down and so began leaving its peers. `None` if it has not been asked.
+    /// When the graceful shutdown began, or `None` if none was requested. During the shutdown, the node tells its peers not to wait for it
+    /// as consensus leader, and stays up briefly to finish any block proposal.
     leaves_since: Option<Time>,
     schedule: Schedule,
     heads: Heads,
@@ -156,8 +158,10 @@ pub struct Engine {
     /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
     doppelganger_ended: Option<(Slot, Reason)>,
     brake: Brake,
-    /// True while more peers than the cluster tolerates as faulty indicate that a resharing has replaced this node's key shares. The node
-    /// then signs no attestations or blocks. Set by [`Input::SharesContradicted`].
+    /// True while a resharing seems to have replaced this node's key shares. The node then signs no attestations or blocks.
+    ///
+    /// [`Input::SharesContradicted`] sets this once f + 1 peers report key shares that this node does not know. Here f is the number of
+    /// faulty nodes tolerated.
     are_shares_contradicted: bool,
     duties: Duties,
     /// True if the duty engine put off asking the slashing DB for permission to sign some duty, because signing was paused, for example
@@ -166,9 +170,10 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
-    /// For each duty kind, the round timeout that its next consensus instance starts with, as a number of doublings of the base timeout.
-    /// The timeout doubles when rounds keep timing out. Carrying it over means that on a slow network, each instance need not lose rounds
-    /// until its timeout is long enough.
+    /// For each duty kind, how many times to double the base round timeout when the next consensus instance starts.
+    ///
+    /// Within an instance, the timeout doubles when rounds keep timing out. If every instance started from the base timeout again, each
+    /// would lose its first rounds on a slow network. So an instance inherits the count from the previous one of its kind.
     doublings: BTreeMap<DutyKind, u32>,
     /// Whether each peer accepts a consensus proposal with several sync contributions for one validator, one per subcommittee. A peer has
     /// no entry until it has reported which formats it supports.
@@ -276,7 +281,7 @@ impl Engine {
         self
     }
 
-    /// Returns the ID that the next job will get.
+    /// Returns the ID that the engine will give to its next request to verify or combine signatures. Calling this does not use up the ID.
     pub fn next_job(&self) -> JobId {
         JobId(self.next_job)
     }
@@ -360,10 +365,11 @@ impl Engine {
         self.duties.forget_cached_times();
     }
 
-    /// Fills in the duties that a beacon node has left out of its response, `duties`. A duty is added if an earlier response listed it
-    /// under the same dependent root.
+    /// Completes `duties`, a beacon node's response for one epoch, with any duties that an earlier response listed under the same dependent
+    /// root. So an incomplete response cannot remove a known duty.
     ///
-    /// The duty engine fills in each [`Input::Resolved`] this way. Call this so that other code works with the same duties as the engine.
+    /// [`Input::Resolved`] is completed in the same way. If other code also reads the response, call this method before that code does, so
+    /// that it sees the same duties as the engine.
     pub fn add_omitted_duties(&self, duties: &mut crate::EpochDuties) {
         self.schedule.add_omitted(duties);
     }
@@ -558,11 +564,11 @@ impl Engine {
         })
     }
 
-    /// Records which signatures this duty should produce, and emits an event for each new one. An `Assignment` identifies one signature, by
-    /// validator and sync subcommittee.
+    /// Starts tracking the signatures that `duty` should produce, and emits `EngineEvent::Expected` for each new one. An `Assignment`
+    /// identifies one signature, by validator and sync subcommittee.
     ///
-    /// A signature that is already published is marked as done right away. That can happen after startup, when the node combines its peers'
-    /// partial signatures before it knows its own duties.
+    /// Just after startup, this node may combine and publish its peers' partial signatures before it has fetched its own duties. An
+    /// assignment can therefore be published already, and is then marked as done at once.
     fn expect_assignments(&mut self, duty: Duty, assignments: Vec<Assignment>, out: &mut Vec<Output>) {
         for assignment in assignments {
             let state = self.duties.state(duty);

@@ -45,8 +45,10 @@ pub enum EngineEvent {
         /// Why this node wants to skip the round.
         cause: SkipCause,
     },
-    /// Lists the peers that support only Charon's protocol, and the nodes that do not sign blinded blocks. Emitted when these are first
-    /// known, and when they change.
+    /// Lists the nodes that keep the cluster from using a protocol feature. Peers that speak only Charon's protocol rule out Phalanx's
+    /// faster consensus. Nodes that cannot sign blinded blocks, possibly including this one, make leaders send full blocks.
+    ///
+    /// Emitted when the lists are first known, and when they change.
     Protocol(ClusterProtocol),
     /// A snapshot of the health of the cluster's beacon nodes, taken once per slot. If it shows changes, `BeaconNode`, `Split` or
     /// `Exposure` events follow.
@@ -90,8 +92,8 @@ pub enum EngineEvent {
     BlockLed {
         /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
-        /// The node that proposed the block as consensus leader, and the node whose turn it was to lead. They differ if another node took
-        /// over that turn.
+        /// Which node put the block forward as QBFT leader, and which node's turn it was to lead. The two differ if the turn passed to
+        /// another node.
         lead: Lead,
     },
     /// Consensus messages refer to a value, such as a block, by its hash, and no peer sent the value when this node requested it. The duty
@@ -204,9 +206,10 @@ pub enum EngineEvent {
     /// The cluster reached consensus on which versions, protocols and block types its nodes support in common. Charon calls these ranked
     /// lists *priorities*.
     PrioritiesAgreed {
-        /// The `InfoSync` duty that identifies this consensus instance. It is not a validator duty.
+        /// Identifies the consensus instance in which the nodes agreed on their common versions, protocols and block types. The engine runs
+        /// that instance as a duty of the kind `InfoSync`, although no validator signs anything for it.
         duty: Duty,
-        /// The agreed ranking of the versions, protocols and block types that enough nodes support.
+        /// The software versions, peer protocols and block types that at least a signing threshold of nodes support, most preferred first.
         common: Arc<CommonPriorities>,
     },
     /// The doppelganger check saw validators attest, so another client appears to be signing with their full, unsplit keys. The node keeps
@@ -233,8 +236,8 @@ pub enum EngineEvent {
         /// The highest signed epochs and slot that the slashing DB held when it was found to be outdated. Each is the maximum over the
         /// affected validators.
         ledger: Watermark,
-        /// The highest attestation epochs and block slot that peers have seen this node sign, across the validators whose records in the
-        /// slashing DB were out of date.
+        /// The highest source epoch, target epoch and block slot that peers have seen this node sign. Each is the maximum over all
+        /// validators whose records in the slashing DB were out of date.
         seen: Watermark,
         /// The peers that reported signatures from this node that were missing from the slashing DB.
         peers: Vec<PeerIndex>,
@@ -242,18 +245,18 @@ pub enum EngineEvent {
     /// This peer's report of the highest epochs and slot that it has seen this node sign (the watermarks) is false. It includes something
     /// that cannot have been signed yet, such as a block for a slot beyond the next one.
     FalseWatermarks(PeerIndex),
-    /// There is a change in the peers' reports of a second process running with this node's identity. For example, such a process was first
-    /// reported, was confirmed, or has gone.
+    /// The peers' reports on whether this node is running twice have changed. A node runs twice if a second process uses its identity key.
+    /// The second process counts as confirmed once more than f peers report it, where f is the number of faulty nodes tolerated.
     RunsTwice {
-        /// The new status: no second process, an unconfirmed one, or a confirmed one. If it is confirmed, this also says whether this
-        /// process started before or after it.
+        /// Whether a second process is running with this node's identity, according to the peers. A report counts as confirmed once f + 1
+        /// peers make it, where f is the number of faulty nodes tolerated. The status then also says which process is older.
         status: DuplicateStatus,
         /// The peers that report a second process running with this node's identity.
         peers: Vec<PeerIndex>,
-        /// The ID of the oldest other process that is running with this node's identity, if any is reported.
+        /// The oldest other process that peers see running with this node's identity. `None` if the peers no longer report one.
         other: Option<InstanceId>,
     },
-    /// Two processes are running with the same peer's identity.
+    /// One of this node's peers is running twice: two processes are using that peer's identity at the same time.
     PeerRunsTwice {
         /// The peer whose identity both processes are using.
         peer: PeerIndex,
@@ -264,8 +267,11 @@ pub enum EngineEvent {
     },
     /// This peer's identity was in use by two processes at once (see `PeerRunsTwice`), and is now in use by only one.
     PeerRunsOnce(PeerIndex),
-    /// The slashed validators that currently keep this node from signing (the brake), because the operator has not acknowledged them. If
-    /// the list is empty, the node signs again.
+    /// The state of the slashing brake. Lists the slashed validators that the operator has not yet acknowledged. An empty list means that
+    /// the brake is released.
+    ///
+    /// When one validator is slashed, the brake stops blocks, attestations, aggregates, sync committee duties and payload attestations for
+    /// every validator in the cluster. Exits still work.
     Brake(Vec<eth::ValidatorIndex>),
 }
 
@@ -274,13 +280,15 @@ pub enum EngineEvent {
 pub enum SkipCause {
     /// The leader is disconnected, silent, or has nothing to propose.
     LeaderAbsent,
-    /// The nodes voted for different data in the first consensus round, and none of it can reach a quorum. This applies to attestations and
-    /// payload attestations. Among Phalanx nodes, their first round has no leader, and each node votes for its own data.
+    /// The votes in round 1 are so split that no value can reach a quorum.
+    ///
+    /// This happens only for attestations and payload attestations. In a cluster of Phalanx nodes, these duties have no leader in round 1,
+    /// and each node votes for its own data.
     ViewsDiffer,
     /// The data that the round's leader proposed, such as a block, failed this node's validation.
     ValueRefused,
-    /// The round has taken longer than this node expects from its round-trip times to the peers, although the QBFT timer has not expired
-    /// yet.
+    /// The consensus round has taken longer than this node expects from its round-trip times to the peers. So the node asks to move to a
+    /// later round without waiting for QBFT's own timer.
     TimedOut,
 }
 
@@ -301,8 +309,11 @@ impl SkipCause {
 pub enum DutyFault {
     /// The peer violated the consensus protocol.
     Consensus(qbft::FaultKind),
-    /// The peer's votes in one consensus instance referred to too many new values (such as blocks) that no earlier message had referred to.
-    /// The limit is twice the number of nodes. An honest peer adds at most one per round.
+    /// The peer introduced too many values, such as blocks, into one consensus instance. A peer introduces a value by signing the first
+    /// vote for it that this node sees.
+    ///
+    /// The limit is twice the number of nodes. An honest peer introduces at most one value per round, and consensus rarely lasts that many
+    /// rounds.
     TooManyValues,
     /// The peer exceeded its memory quota for data proposed in consensus, such as blocks. The quota is
     /// [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) bytes across all undecided duties. Data counts against the quota of the first peer
@@ -312,7 +323,8 @@ pub enum DutyFault {
     ForeignValidator,
     /// The peer sent a partial signature with another peer's share index.
     ForeignShare,
-    /// The peer signed a message that does not belong to the duty.
+    /// The peer sent a partial signature for a duty, but the signed message does not fit that duty. For example, the message is of the
+    /// wrong type or for another slot.
     OtherDuty,
     /// The peer had already sent a partial signature for this duty and validator. Either the new one differs from it, or the first one was
     /// invalid, after which the peer gets no second attempt.
@@ -379,6 +391,7 @@ pub struct Tally {
     pub done: usize,
     /// The reasons why validators missed the duty, each listed once. Empty if none missed it.
     pub missed: BTreeSet<Reason>,
-    /// How many validators each peer sent a partial signature for, in operator order. Late signatures count too.
+    /// For each node of the cluster, including this one, the number of validators for which its partial signature arrived. In operator
+    /// order. A signature counts even if it arrived after the threshold was reached.
     pub partials: Vec<usize>,
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use eth::Proposal;
 use qbft::PeerIndex;
 
-/// The full (unblinded) blocks known for one proposer duty.
+/// The full (unblinded) blocks that this node holds for one proposer duty: the one that it built, and any that peers have sent.
 ///
-/// This node keeps its own full block even if another node led the round that reached consensus. That leader may have re-proposed this
-/// node's blinded block, and only this node has the payload to publish it.
+/// This node keeps its own block even after another node takes over as consensus leader. QBFT can make the new leader propose this node's
+/// blinded block again. If that block is decided, only this node has the payload to publish it.
 #[derive(Debug, Default)]
 pub(crate) struct WholeBlocks {
     /// The block that this node's beacon node built, with its payload and blobs. Consensus runs on the smaller blinded form, so the full
@@ -17,11 +17,11 @@ pub(crate) struct WholeBlocks {
     pub(crate) own: Option<Arc<Proposal>>,
     /// Whether this node has sent its own block's payload envelope to its peers (Gloas).
     pub(crate) is_sent: bool,
-    /// The full blocks received from peers, at most one per peer. Later ones from the same peer are ignored. At first, only the node that
-    /// built a block has its payload.
+    /// The full blocks that peers have sent for this duty, at most one per peer. The cluster agrees on a blinded block, so this is how the
+    /// payload gets from the node that built the block to this node.
     ///
-    /// - Before Gloas, this node requests a copy if the block does not appear on chain, in order to publish it.
-    /// - From Gloas on, peers send their block and payload unasked, so they may arrive before consensus has decided.
+    /// - Before Gloas, this node requests the full block if the block does not appear on chain, in order to publish it.
+    /// - From Gloas on, the node that built the block sends it unasked. The block may arrive before this node has seen consensus decide.
     pub(crate) of_peers: BTreeMap<PeerIndex, Arc<Proposal>>,
     /// Whether this node has asked its peers for the full version of the agreed block. It does so when the block does not appear on chain
     /// in time, in order to publish it.
@@ -44,9 +44,12 @@ impl WholeBlocks {
         self.own.as_ref().filter(|whole| decided.is_blinded_form_of(whole))
     }
 
-    /// Returns the full version of `decided`, the block that the cluster agreed on, or `None` if this node does not have it. Returns
-    /// `decided` itself if no cluster node blinded it. A full block that this node built is preferred to one from a peer, because from
-    /// Gloas on, peers send the payload without blobs.
+    /// Returns the block `decided` with its payload restored, or `None` if this node does not have the payload.
+    ///
+    /// A node blinds a locally built block to keep consensus messages small, and only such a block needs restoring. Any other block is
+    /// returned unchanged, including an external builder's blinded block.
+    ///
+    /// This node's own full block is preferred to a peer's copy, because from Gloas on a peer's copy has no blobs.
     pub(crate) fn whole_of<'a>(&'a self, decided: &'a Arc<Proposal>) -> Option<&'a Arc<Proposal>> {
         if decided.is_payload_held() {
             self.own.iter().chain(self.of_peers.values()).find(|whole| decided.is_blinded_form_of(whole))

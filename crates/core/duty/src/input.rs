@@ -41,13 +41,15 @@ pub enum Input {
     /// The stored state of the brake, which stops signing after a slashing: the slashed validators, and those that the operator has
     /// acknowledged. Sent at startup, and when the operator acknowledges a slashing.
     Brake(BrakeRecord),
-    /// Whether a resharing seems to have replaced this node's key shares: more peers report using other shares than the cluster tolerates
-    /// as faulty. While true, the node signs no attestations or blocks.
+    /// Sets whether a resharing seems to have replaced this node's key shares. While true, the node signs no attestations or blocks.
+    ///
+    /// This becomes true once f + 1 peers report key shares that this node does not know. Here f is the number of faulty nodes tolerated.
     SharesContradicted(bool),
     /// The peers that may be about to switch to new key shares because of a resharing. Matters only after a restore from backup.
     ///
-    /// A restored node normally starts signing once it sees enough peers attest with shares from its own cluster lock. These peers are not
-    /// counted, because the node would not know to stop when they switch.
+    /// A restored node starts signing once it sees enough peers attest with shares from its own cluster lock. But its backup has no record
+    /// of a coming switch, so the node would keep signing with the old shares after the peers had switched. The listed peers therefore do
+    /// not count.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -80,7 +82,8 @@ pub enum Input {
     /// A beacon node returned attestation data, or failed to, in response to [`crate::Output::PollCheckpoints`]. The data shows which
     /// source and target checkpoints that beacon node would vote for.
     CheckpointsPolled {
-        /// The beacon node that was asked for attestation data.
+        /// The beacon node that responded, or failed to. It was asked for attestation data, which contains its source and target
+        /// checkpoints.
         source: BeaconNodeId,
         /// The slot whose attestation data was requested from the beacon node.
         slot: Slot,
@@ -109,7 +112,7 @@ pub enum Input {
     /// The duty engine needs this to check that a peer's proposed block builds on the right payload. It is sent as soon as it is known,
     /// because that check may be due before this node's own block is built.
     HeadPayload {
-        /// The block proposal duty for which the beacon node reported `payload`.
+        /// The duty to propose a new block on top of the reported head block.
         duty: Duty,
         /// The beacon node's head block, and the hash of the execution payload that the block's bid commits to.
         payload: HeadPayload,
@@ -125,8 +128,8 @@ pub enum Input {
         source: Option<BeaconNodeId>,
         /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
-        /// Where the block lies relative to the beacon node's head, such as how many blocks have followed it. Meaningful only if the block
-        /// is known.
+        /// Where `block` lies relative to the beacon node's chain, such as how many blocks have followed it. Meaningful only if `status` is
+        /// `Known`.
         position: BlockPosition,
     },
     /// The response to [`crate::Output::CheckLiveness`].
@@ -173,7 +176,8 @@ pub enum Input {
     Connected(PeerIndex),
     /// The last connection to the peer is gone.
     Disconnected(PeerIndex),
-    /// A peer has reported whether it can decode a consensus proposal with several sync contributions for one validator.
+    /// A peer has reported which formats it supports. The engine needs only one fact from that report: whether a consensus value may hold
+    /// several sync contributions for one validator. Older Charon versions cannot decode such a value.
     PeerInfo {
         /// The peer that reported its supported formats.
         peer: PeerIndex,
@@ -188,11 +192,14 @@ pub enum Input {
         /// The slot in which the nodes exchanged their lists of supported versions, protocols and block types. Copied from the request,
         /// `Output::ExchangePriorities`.
         slot: Slot,
-        /// The versions, protocols and block types that the nodes support in common, as a value for consensus.
+        /// This node's merge of the nodes' lists of supported software versions, protocols and block types. The cluster has not agreed on
+        /// it yet: this node will propose it in consensus.
         value: Value,
     },
-    /// This node has requested a peer's current time, and measured its offset from the local clock. That happens when the peer connects,
-    /// then regularly, and after [`crate::Output::MeasureClocks`].
+    /// A measurement of how far a peer's clock is ahead of this node's clock.
+    ///
+    /// A peer's clock is measured when the peer connects, and regularly after that. [`crate::Output::MeasureClocks`] triggers an extra
+    /// measurement.
     PeerClock {
         /// The peer whose clock was measured.
         peer: PeerIndex,
@@ -225,7 +232,7 @@ pub enum Input {
     /// The response to [`crate::Output::Consult`], a dry run of the slashing protection check on a proposed block or attestation data.
     /// Lists the validators that may not sign it. Nothing was written to the slashing DB.
     Consulted {
-        /// The duty whose proposed block or attestation data the slashing DB checked.
+        /// The block or attestation duty for which the slashing protection check was run.
         duty: Duty,
         /// The hash of the proposed block or attestation data that the slashing protection database checked.
         value: Hash,
@@ -235,7 +242,7 @@ pub enum Input {
     /// The response to [`crate::Output::Permit`]. If the permit allows a message to be signed, the slashing ledger has already recorded
     /// that message on disk.
     Permitted {
-        /// The duty whose block or attestations the slashing DB was asked for permission to sign.
+        /// The duty for which the engine asked the slashing DB for permission to sign.
         duty: Duty,
         /// The slashing DB's verdict on which of the requested messages may be signed. `Err` if the whole request failed, for example on a
         /// disk error.
@@ -250,7 +257,8 @@ pub enum Input {
         from: PeerIndex,
         /// An ID for this incoming query. The duty engine copies it into `Output::WatermarkReply`, so that the caller can match the two.
         id: WatermarkQueryId,
-        /// Identifies the peer's process, and says whether the peer wants the highest epochs and slot that this node has seen it sign.
+        /// The peer's query. It says whether the peer wants to know the highest epochs and slot that this node has seen the peer sign. It
+        /// also identifies the sending process, so that this node can detect a peer that is running twice.
         query: WatermarkQuery,
     },
     /// A peer's response to [`crate::Output::WatermarkQuery`]. It always says whether the peer sees a second process running as this node.
@@ -263,14 +271,16 @@ pub enum Input {
         /// it sees a second copy of this node running.
         reply: WatermarkReply,
     },
-    /// The peer is connected, but does not support `Output::WatermarkQuery`, the query for the highest epochs and slot that it has seen
-    /// this node sign. So it cannot help this node detect an outdated slashing protection database.
+    /// The peer is connected, but does not support `Output::WatermarkQuery`. This node cannot ask that peer which attestations and blocks
+    /// it has seen this node sign. So the peer is of no help in detecting an outdated slashing DB.
     WatermarksUnsupported(PeerIndex),
-    /// The result of [`crate::Output::FastForward`], which brings the slashing DB up to the epochs and slots that peers have seen this node
-    /// sign. The list has two kinds of validators:
+    /// The result of [`crate::Output::FastForward`], which catches the slashing DB up with what peers have seen this node sign. Lists the
+    /// validators whose records were, or may be, incomplete:
     ///
-    /// - Those for which the DB was behind. It now refuses to sign up to those epochs and slots, and this is already on disk.
-    /// - Those whose highest recorded source epoch is unusually old, so that the DB may lack a higher one. Nothing was written for them.
+    /// - If `Behind::is_ledger_behind` is true, the DB was missing a signature. The DB now refuses to sign at or below the peers' epochs
+    ///   and slot, and that change is on disk.
+    /// - Otherwise nothing was written, but the DB's source epoch may be too low to prevent a surround vote. That can happen if too few
+    ///   peers confirmed the source in an earlier catch-up. The engine should check whether any peer reports a higher source.
     FastForwarded(Result<Vec<Behind>, Rejection>),
 
     /// The results of the BLS signature checks that the duty engine requested with [`crate::Output::Verify`].
@@ -280,7 +290,8 @@ pub enum Input {
         /// Whether each signature is valid, in the order of `items` in the `Output::Verify` request.
         good: Vec<bool>,
     },
-    /// The outcome of [`crate::Output::Combine`].
+    /// The response to [`crate::Output::Combine`], which combines partial signatures into validator signatures. Each outcome has the
+    /// combined signature, if there were enough valid partial ones, and names the key shares that sent invalid ones.
     Combined {
         /// The ID of the `Output::Combine` request whose partial signatures were combined.
         job: JobId,
@@ -315,7 +326,8 @@ pub struct FetchInfo {
     pub committed_by_parent: Option<eth::Hash32>,
 }
 
-/// The payload to which a beacon node's head has committed (Gloas).
+/// Identifies the execution payload that the bid in a beacon node's head block commits to, and says whether that payload has arrived
+/// (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeadPayload {
     /// The head block.
@@ -403,7 +415,8 @@ pub enum BlockStatus {
     Optimistic,
     /// The beacon node knows the block and has verified it.
     Known {
-        /// Whether the checked block's slot is the slot of the duty that it was checked for, rather than an earlier one.
+        /// Whether the block that was looked up is from the same slot as the duty that refers to it. For example, this is false if an
+        /// attestation for slot 10 has the block of slot 9 as its head.
         is_of_slot: bool,
     },
 }
@@ -415,13 +428,16 @@ pub enum BlockStatus {
 /// proposal to be rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
-    /// For the parent of a proposed block: how many verified blocks of the local chain lie between the two, and so would be orphaned.
-    /// Capped at [`BlockPosition::MOST_LATER_BLOCKS`]. Not used for attestations.
-    pub later_blocks: u8,
-    /// For the head block of a proposed attestation: the target checkpoint root that goes with it. This is the latest block on the head's
-    /// branch at or before the first slot of the duty's epoch.
+    /// How many blocks of the local beacon node's chain a proposed block would orphan. These are the non-optimistic blocks in the slots
+    /// between the proposed block and its parent. Capped at [`BlockPosition::MOST_LATER_BLOCKS`].
     ///
-    /// `None` if that branch and the beacon node's canonical chain share a block later than that slot. Both then have the same target.
+    /// Always zero when validating attestation data.
+    pub later_blocks: u8,
+    /// The target root that proposed attestation data must have, given the head that it votes for. This is the latest block on that head's
+    /// branch at or before the epoch's first slot.
+    ///
+    /// `None` if the branch shares a block with the beacon node's chain after the epoch's first slot. The target is then the same as the
+    /// beacon node's own.
     pub checkpoint: Option<Root>,
 }
 
@@ -450,7 +466,7 @@ pub struct Head {
 /// What a validator client can request.
 #[derive(Clone, Debug)]
 pub enum ClientQuery {
-    /// Data to attest to.
+    /// Requests the attestation data for the validator client to sign.
     AttestationData {
         /// The slot to attest in.
         slot: Slot,
@@ -510,8 +526,10 @@ pub enum ClientQuery {
     SyncHead {
         /// The current slot.
         slot: Slot,
-        /// The local beacon node's head, which is the response unless a better head is known. The caller must not pass an optimistic head,
-        /// one that the execution client has not verified.
+        /// The local beacon node's head. The engine tells the validator client to sign this head, unless it knows of a newer block or the
+        /// nodes settle on another head.
+        ///
+        /// The caller must not pass an optimistic head, one that the execution client has not verified.
         local: Root,
     },
 }

@@ -52,7 +52,9 @@ pub(crate) struct View<'a> {
     pub(crate) now: Time,
 }
 
-/// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
+/// The behaviour that differs between kinds of duty, such as which data to fetch, how to validate it, and what to publish.
+///
+/// Each kind overrides the methods for the steps that it has. The default methods suit a kind that lacks the step.
 pub(crate) trait Steps: Sync {
     /// Returns one `Assignment` for each validator signature that the duty should produce.
     ///
@@ -62,7 +64,8 @@ pub(crate) trait Steps: Sync {
         Vec::new()
     }
 
-    /// Whether it is known that no validator of the cluster has the duty.
+    /// Whether this node is sure that none of the cluster's validators has this kind of duty in `_slot`. False while the slot's duties are
+    /// still unknown.
     fn has_no_validator(&self, _view: View<'_>, _slot: Slot) -> bool {
         false
     }
@@ -102,17 +105,22 @@ pub(crate) trait Steps: Sync {
         None
     }
 
-    /// Whether a message that a peer has signed belongs to this duty, for example whether it has the right type and slot. This neither
-    /// verifies the signature nor requires consensus to have reached a decision.
+    /// Whether `_signed` is a message that validator `_key` could sign for this kind of duty in `_slot`. Used to screen the partial
+    /// signatures that peers send.
+    ///
+    /// Each kind of duty checks the message's type and slot, and may add checks of its own. The signature is not verified, and consensus
+    /// need not have decided yet.
     fn is_signed(&self, _view: View<'_>, _slot: Slot, _key: &GroupKey, _signed: &Signed) -> bool {
         false
     }
 
-    /// Returns the validators for which this node stores no more partial signatures from the key share `_share`, because it has reached its
-    /// quota. Only voluntary exits have a quota, since they never expire and could pile up.
+    /// Returns the validators for which key share `_share` has used up its quota of stored partial signatures.
     ///
-    /// `_slot` identifies the exit that is being added: it is the first slot of the exit's epoch. An earlier copy of that same exit is not
-    /// counted, so resending is always allowed.
+    /// Only voluntary exits have a quota, because they never expire and could pile up. Each key share may sign `MAX_EXITS` exits per
+    /// validator.
+    ///
+    /// `_slot` is the first slot of the epoch of the exit that is being added. A stored exit for the same epoch does not count against the
+    /// quota, so resending is always allowed.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
@@ -132,19 +140,20 @@ pub(crate) trait Steps: Sync {
 /// A proposed consensus value, with the context needed to validate it.
 pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
-    /// The duty's consensus state. Includes the data and block statuses fetched from this node's beacon nodes, which the proposal is
-    /// compared with.
+    /// This node's working state for the duty's consensus. Validation reads from it, for example, this node's own data for the duty, and
+    /// whether a local beacon node has verified the block that `content` builds on or attests to.
     pub(crate) agreement: &'a Agreement,
     /// Whether consensus has taken so long that validation is relaxed to tolerate honest differences between beacon nodes. See
     /// [`Agreement::is_late`].
     pub(crate) is_late: bool,
-    /// Whether more nodes have proposed or voted for this value than may be faulty, so that at least one honest node has accepted it.
+    /// Whether at least f + 1 nodes have proposed or voted for this value. At most f nodes are faulty, so an honest node has then accepted
+    /// the value.
     pub(crate) is_vouched_for: bool,
-    /// Whether the proposed attestation data is acceptable although its target differs from that of this node's own data. Targets differ
-    /// when an epoch's first block is late, and only some nodes have seen it. Two cases are acceptable:
+    /// Whether to accept the attestation data in `content` although its target differs from the one that this node fetched. Targets differ
+    /// when an epoch's first block is late, and only some nodes have seen it. True in two cases:
     ///
-    /// - The proposal's target is the late block, and this node's beacon nodes have since verified that block.
-    /// - The proposal's target is the block before it, and a quorum has already voted for the proposal.
+    /// - `content` targets the late block, and this node's beacon nodes have since verified that block.
+    /// - `content` targets the block before the late one, and a quorum has already voted for `content`.
     pub(crate) is_target_tolerated: bool,
 }
 
@@ -305,8 +314,11 @@ pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
     subcommittee.0 < eth::SYNC_SUBCOMMITTEES
 }
 
-/// Bundles all of a duty's combined signatures into one `Publication`, paired with the validators (and subcommittees) that it covers. The
-/// returned list holds that one pair, or is empty if there is nothing to publish.
+/// Bundles a duty's combined signatures into one `Publication`. `signed` turns each signature into a signed message, or returns `None` to
+/// leave it out. `publication` wraps the list of messages.
+///
+/// Returns one entry, which pairs the `Publication` with the validators (and subcommittees) that it covers. Returns an empty list if there
+/// are no messages.
 fn together<T>(
     complete: Vec<(Assignment, Complete)>,
     signed: impl Fn(&Assignment, Complete) -> Option<T>,

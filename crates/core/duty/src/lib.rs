@@ -1,20 +1,22 @@
-//! Runs all of a node's duties in one deterministic engine: events go in, and actions come out.
+//! Runs all of a node's duties in one deterministic engine: events go in, and actions come out. The documentation of [`Engine`] describes
+//! the contract with its caller.
 //!
-//! A duty passes through these stages. The first column names the module.
+//! A *duty* is one kind of work that the cluster's validators have in a slot. The nodes agree on a *value* to sign, and each node signs it
+//! with its key share to make a *partial* signature. An *assignment* is a validator and, in the sync committee, its subcommittee. The
+//! *ledger* is the slashing protection database, and a *permit* is its permission to sign.
+//!
+//! A duty passes through these stages:
 //!
 //! ```text
 //!   module         communicates with    job
 //!   schedule       beacon node          gets the duties and heads, and starts each duty once, in slot order
 //!   agreement      beacon node, peers   gets a value and runs consensus, with one QBFT instance per slot and kind of duty
 //!                                       (`validation` checks each value first)
-//!   permit         slashing ledger      has the decided value checked, and recorded on disk before anything else happens
+//!   permit         ledger               has the decided value checked, and recorded on disk before anything else happens
 //!   engine/serve   validator client     responds to its requests with the permitted decision, or with a reason at the deadline
 //!   partials       validator client,    collects partial signatures until a threshold of shares has signed the same root; a worker
 //!                  peers                then combines and verifies them, and the result is published through the beacon node
 //! ```
-//!
-//! Two modules work alongside these stages. `missed` works out why an expected duty was not done. `rollback` exchanges with the peers the
-//! highest messages that each node has seen the others sign, and no permit is granted before peers have replied.
 //!
 //! Never here: clocks, sockets, disks, keys, signature verification, hashing of values, randomness, or anything that blocks. Slow work
 //! leaves as an [`Output`], and its result comes back as an [`Input`].
@@ -26,22 +28,20 @@
 //! - No peer's partial signature displaces another's.
 //! - Memory is bounded by live duties × peers × validators ([`Holdings`]).
 //!
-//! Terms: a *duty* is one kind of work that the cluster's validators have in a slot; a *value* is what the nodes agree to sign; a *partial*
-//! is one key share's signature; an *assignment* is a validator and, in the sync committee, its subcommittee; a *reason* says why something
-//! was not done, and comes from a closed list.
+//! Where to look:
 //!
-//! Where to look: a duty's state is its `DutyState` (`state.rs`), which `duties.rs` creates and drops. Kind-specific logic is in `kinds/`,
-//! one file per kind (to add one, see docs/develop/adding-a-duty.md). `engine.rs` routes each input to its handler in `engine/`. The
-//! documentation of [`Engine`] describes the contract with its caller.
-//!
-//! Only `engine/gate.rs` decides whether this node may sign. Every timer is listed in `timers.rs` or `engine/timers.rs`.
-//!
-//! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
-//! `agreement/values.rs`. `validation.rs` decides which values are accepted, `chain.rs` which beacon node responses are used, and
-//! `beacon_nodes.rs` what several beacon nodes confirm together. The fast protocol's messages are in `peer_message.rs`, the peer state
-//! derived from them in `presence.rs`, and its rules for rounds in `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be
-//! trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs` whether another client is still attesting with the
-//! validators' keys.
+//! - `engine.rs` routes each input to its handler in `engine/`. Only `engine/gate.rs` decides whether this node may sign.
+//! - `state.rs` holds one duty's state, which `duties.rs` creates and drops. Every timer is listed in `timers.rs` or `engine/timers.rs`.
+//! - `kinds/` has one file per kind of duty. To add a kind, see docs/develop/adding-a-duty.md.
+//! - `agreement.rs` holds one duty's consensus instance, and `validation.rs` decides which values are accepted.
+//! - `chain.rs` decides which beacon node responses are used, and `beacon_nodes.rs` what several beacon nodes confirm together.
+//! - `peer_message.rs`, `presence.rs` and `engine/hasten.rs` implement the *fast protocol*: shortcuts in consensus that only Phalanx nodes
+//!   support.
+//! - `rollback.rs` detects a ledger that was replaced by an old copy. It asks the peers for the highest epochs and slots at which they have
+//!   seen this node sign, and signing waits for their replies.
+//! - `clocks.rs` decides whether the time may be trusted, and `doppelganger.rs` whether another client is attesting with the validators'
+//!   keys.
+//! - `missed.rs` works out why an expected duty was not done, as a *reason* from a closed list.
 
 #![forbid(unsafe_code)]
 

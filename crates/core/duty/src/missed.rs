@@ -18,11 +18,11 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that reported the duties was missing blocks, so the duties may be wrong. A miss may then be reported with the reason
-    /// `DutiesUnknown`.
+    /// Whether a missed duty may be blamed on wrong duty assignments (`Reason::DutiesUnknown`), because they came from a beacon node that
+    /// was missing blocks.
     ///
-    /// Callers leave this false when they choose an error to return to the validator client. That reason would become a server error, and
-    /// make the node look broken even in harmless cases, such as having no aggregate to return.
+    /// Leave this false when working out an error for the validator client. The client gets `DutiesUnknown` as a server error. The node
+    /// would then look broken even in harmless cases, such as having no aggregate to return.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different signing roots appear in the partial signatures for this validator. More than one means that the nodes signed
     /// different messages.
@@ -50,15 +50,16 @@ pub(crate) struct Delays {
     /// The slot's head block was optimistic (not verified by the execution client), which keeps the validator client from signing. Set only
     /// for sync committee messages and their selection proofs.
     pub(crate) head_optimistic: bool,
-    /// True if either of these holds:
+    /// True if this node's beacon nodes are failing or behind, which can explain why the duty appears to be missed.
     ///
-    /// - None of this node's beacon nodes is healthy.
-    /// - The duty is a block proposal, and the slot's block has reached the peers' beacon nodes but not this node's.
+    /// Set if none of them is healthy. For a block proposal, also set if the published block has reached the peers' beacon nodes but not
+    /// this node's.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node may be wrong about which validator had the attestation or proposal duty.
+    /// True if the missed attestation or proposal may not have been this validator's duty at all. There are two signs of that:
     ///
-    /// Set if this node's beacon nodes no longer list the validator for that slot. For an attestation, also set if they were all unhealthy
-    /// when the cluster reached consensus, because a beacon node that is missing blocks can compute the wrong duties.
+    /// - The beacon nodes no longer list the validator for the slot.
+    /// - For an attestation, all of this node's beacon nodes were unhealthy when consensus decided. A beacon node that is missing blocks
+    ///   can compute the wrong duties.
     pub(crate) duties_in_doubt: bool,
     /// The number of peers whose partial signature arrived only after the deadline.
     pub(crate) late_shares: usize,
@@ -129,8 +130,10 @@ pub(crate) fn miss_cause<'a>(
     }
 }
 
-/// Whether a miss with this `reason` could be caused by the local beacon node assigning the duty to the wrong validator. No peer takes part
-/// in such a duty, so it fails for lack of consensus or of partial signatures.
+/// Whether a wrong duty assignment from the local beacon node could explain why `duty` failed with `reason`.
+///
+/// If the beacon node names the wrong validator, this node attempts a duty that its peers do not have. The attempt then fails for lack of
+/// consensus or of partial signatures.
 fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
     match reason {
         Reason::OmitsValidators
@@ -216,8 +219,8 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
     reason.into()
 }
 
-/// Returns why a non-slashable duty, such as an aggregation, was missed although consensus had decided. These duties need no permit from
-/// the slashing ledger.
+/// Returns why a non-slashable duty, such as an aggregation, was missed even though consensus had decided on its data. Either the decided
+/// data leaves out the validator, or signing or publishing did not finish.
 fn decided(duty: Duty, assignment: Option<&Assignment>, agreement: &Agreement, progress: Progress) -> Reason {
     let holds = |assignment: &Assignment| match agreement.decision() {
         Some(Content::Aggregator(set)) => set.contains_key(&assignment.key),
@@ -236,7 +239,8 @@ fn decided(duty: Duty, assignment: Option<&Assignment>, agreement: &Agreement, p
     }
 }
 
-/// Why there is no complete signature, although the message to sign was known.
+/// Returns the reason for a duty that failed at the signing step: this node knew what to sign, but got no combined signature. Either its
+/// own validator client did not sign, or the nodes signed different heads, or too few partial signatures arrived.
 fn unsigned(duty: Duty, progress: Progress) -> Reason {
     let signs_a_head = duty.kind == DutyKind::SyncMessage;
     if !progress.own_partial {

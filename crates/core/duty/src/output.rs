@@ -33,10 +33,12 @@ pub enum Output {
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest head announced by the beacon node `source`. If `source` is `None`, the head that this node follows.
+        /// The latest known head, if any. This is the head that beacon node `source` announced or, without a `source`, this node's chosen
+        /// head.
         ///
-        /// The caller must check that the fetched data does not build on an optimistic block. Pass this field to `block_to_verify` in
-        /// [`crate::chain`], which returns the block to check. No check is needed if the data builds on this head and the head is verified.
+        /// The caller must check that the fetched data does not depend on an optimistic block. This head can save a request for that check.
+        /// Pass it with the data to `block_to_verify` in [`crate::chain`]. If that returns a block, request the block's header to see
+        /// whether it is optimistic.
         head: Option<Head>,
         /// The only beacon node to query. If `None`, query the beacon nodes in rank order.
         ///
@@ -44,8 +46,10 @@ pub enum Output {
         /// their usual timeout.
         source: Option<BeaconNodeId>,
     },
-    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `CheckpointsPolled`. With several
-    /// beacon nodes, the timeout is [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
+    /// Request the slot's attestation data from one beacon node, to learn its checkpoints. Pass the result to the engine as
+    /// `Input::CheckpointsPolled`.
+    ///
+    /// If several beacon nodes are configured, use [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] instead of the usual request timeout.
     PollCheckpoints {
         /// The beacon node to request the attestation data from.
         source: BeaconNodeId,
@@ -73,7 +77,8 @@ pub enum Output {
     /// Ask the beacon nodes whether they know and have verified `block`, and where it lies in their chain. Use a
     /// [`crate::chain::BlockCheck`] for this; respond with `BlockChecked`.
     CheckBlock {
-        /// The duty whose consensus proposal builds on or attests to `block`.
+        /// The duty that needs the check. `block` is the parent of a block, or the head in attestation data, that was proposed in consensus
+        /// for this duty.
         duty: Duty,
         /// The root of the block to look up at the beacon nodes, to learn whether they know it and have verified it.
         block: Root,
@@ -162,16 +167,17 @@ pub enum Output {
     WatermarkReply {
         /// The ID of the query being replied to.
         query: WatermarkQueryId,
-        /// The highest epochs and slot that this node has seen the peer sign, and any second process that uses the peer's identity.
+        /// The reply to send. It has the highest source epoch, target epoch and block slot that this node has seen the peer sign. It also
+        /// says whether this node sees a second process running with the peer's identity.
         reply: WatermarkReply,
     },
     /// Make the slashing DB refuse to sign at or below the given epochs and slot of each validator. This covers signatures that peers have
     /// seen from this node, but that the slashing DB may not have recorded. Pass the result to the duty engine as `Input::FastForwarded`.
     FastForward(Vec<(GroupKey, Watermark)>),
-    /// Store, for the next start, the highest attestation epochs and block slot that each peer was seen to sign (its *watermarks*). Peers
-    /// query them to detect that their slashing protection database is outdated.
+    /// Save the highest attestation epochs and block slot that this node has seen each peer sign (the peer's *watermarks*), for use after a
+    /// restart. Each peer asks this node for its own watermarks, to check that its slashing DB is up to date.
     ///
-    /// The write may be late or get lost. A peer's outdated database may then go undetected.
+    /// The write may be late or get lost. A peer's outdated slashing DB may then go undetected.
     StoreWatermarks(PeerMemory),
     /// Persist a peer's partial selection proofs, because peers send them only once, up to two epochs before they are needed. After a
     /// restart, feed the stored proofs back to the duty engine as `Input::Partials`.
@@ -210,10 +216,10 @@ pub enum Output {
         /// The block or attestations to check against the slashing DB. They would be signed if the cluster agreed on the proposed value.
         request: Request,
     },
-    /// Ask the slashing protection database to record the block or attestations in `request` and permit signing them; respond with
-    /// `Permitted`.
+    /// Ask the slashing DB to check and record the block or attestations in `request`, so that they may be signed. Pass the result to the
+    /// engine as `Input::Permitted`, even if the DB refuses or fails.
     Permit {
-        /// The duty for which the cluster has agreed on the block or attestation data to sign.
+        /// The attester or proposer duty that `request` belongs to.
         duty: Duty,
         /// The block or attestations that the slashing DB must check and record before this node may sign them.
         request: Request,
@@ -288,8 +294,10 @@ pub enum Fetch {
     },
     /// Fetch a sync committee contribution for each of these aggregators and subcommittees.
     Contributions(Vec<WantedContribution>),
-    /// The data of a payload attestation for these validators. Request it just once, without retrying. The duty engine repeats this fetch
-    /// for as long as the slot's block, payload or blobs may still arrive and change the data.
+    /// The payload attestation data for these validators.
+    ///
+    /// The caller should send a single request and not retry, because the engine does its own polling. The engine emits a new fetch for as
+    /// long as the slot's block, payload or blobs may still arrive and change the data.
     PayloadAttestation(Vec<GroupKey>),
 }
 

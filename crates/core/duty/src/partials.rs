@@ -12,7 +12,9 @@ use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSe
 /// Collects the partial signatures of one duty, for each `Assignment`: a validator, plus a subcommittee for sync contributions.
 ///
 /// At most one signature is stored per key share and assignment, which bounds the memory that a peer can fill. An honest node signs only
-/// one message, so a second signature is a fault and cannot displace the first. Proposer preferences are the exception: see `may_change`.
+/// one message, so a second, different signature is a fault and is rejected.
+///
+/// Proposer preferences are the exception. A reorg can force a node to sign them again, so a new signature replaces the old one.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
@@ -31,8 +33,9 @@ pub(crate) struct PartialSignatures {
 /// slot has only one proposer, but nodes sign these messages in advance, and a reorg may then change the proposer.
 const PROPOSERS: usize = 4;
 
-/// The signatures collected for one validator (and subcommittee, if any) in one duty. A node holds about seven of these per validator, so
-/// the layout is kept small.
+/// The partial signatures for one validator (and subcommittee, if any) in one duty, and the combined signature once there is one.
+///
+/// The layout is kept small, because a node tracks many duties at once. In total, it holds about seven of these per validator.
 #[derive(Debug, Default)]
 struct Gathered {
     /// The partial signatures, sorted by share index. The vector has no spare capacity, to save memory.
@@ -53,9 +56,10 @@ struct Gathered {
 #[derive(Debug)]
 struct Stored {
     share: ShareIndex,
-    /// The signing root and the message. Shares that signed the same message point to one allocation.
+    /// The signed message and its signing root. Partial signatures of the same message share one allocation.
     ///
-    /// To save memory, this is `None` if both equal those in `Gathered::complete`. Read them from there instead.
+    /// To save memory, this is `None` if the combined signature is for the same message and root. Read them from `Gathered::complete` in
+    /// that case.
     message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
 }
@@ -66,8 +70,10 @@ struct Stored {
 struct Settled {
     assignment: Assignment,
     signature: SignatureBytes,
-    /// For a published attestation, the root that each key share signed, sorted by share index. It is kept so that a partial signature that
-    /// arrives late still counts as participation. `None` for a selection proof.
+    /// The key shares that have signed a published attestation, each with its signing root, sorted by share index. A share whose partial
+    /// signature arrives late is added, so that it still counts as participating.
+    ///
+    /// `None` if this record is for a selection proof instead of an attestation.
     signers: Option<Box<[(ShareIndex, Root)]>>,
 }
 
@@ -204,12 +210,14 @@ impl PartialSignatures {
         });
     }
 
-    /// Saves memory once the duty's attestations will no longer be resent. For each published attestation, drops the message and the
-    /// partial signatures. Keeps the combined signature and the signing root that each key share signed, so that a late partial signature
-    /// still counts as participation.
+    /// Frees memory by dropping the message and the partial signatures of each published attestation. Call this once the attestations will
+    /// no longer be resent.
     ///
-    /// Nothing is dropped for a validator that had an invalid partial signature. The compact record could not hold which key share was at
-    /// fault.
+    /// What remains is the combined signature, and which key share signed which root. So a late partial signature can still be counted as
+    /// participation.
+    ///
+    /// Nothing is dropped for a validator that had an invalid partial signature, because the record of which key share was at fault would
+    /// be lost.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -411,7 +419,7 @@ impl Gathered {
         self.partials.iter().map(|stored| self.message(stored))
     }
 
-    /// The root that the share has signed, and its signature.
+    /// Returns the signing root and the partial signature that are stored for `share`, or `None` if there is no signature from that share.
     fn of(&self, share: ShareIndex) -> Option<(Root, SignatureBytes)> {
         let stored = self.partials.iter().find(|stored| stored.share == share)?;
         Some((self.message(stored).0, stored.signature))

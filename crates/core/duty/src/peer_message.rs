@@ -15,7 +15,8 @@ use crate::{Duty, DutyKind, Value};
 pub enum PeerMessage {
     /// A heartbeat that says whether the sender can take part in consensus. Sent every second, and when its contents change.
     Status(PeerStatus),
-    /// A report on the sender's beacon nodes. Sent once per slot, to a newly connected peer, and when their checkpoints change.
+    /// A report on the state of the sender's beacon nodes. A node sends it to all peers once per slot, and whenever the checkpoints in the
+    /// report change. A peer also gets the latest report when it connects.
     BeaconNodes(BeaconReport),
     /// The cluster's validators that the sender knows to be slashed, except slashings that the sender's operator has acknowledged. Holds at
     /// most [`crate::MOST_REPORTED_SLASHINGS`] validators. Sent with every `Status` message unless empty.
@@ -43,12 +44,15 @@ pub enum PeerMessage {
         /// The duty data, such as a block, that the recipient asked for in a `ValueRequest`.
         value: Value,
     },
-    /// The decided block with its payload envelope, from the node that built it (Gloas). The blobs need not be sent.
+    /// The decided block with its payload envelope (Gloas). The node that built the block sends this after consensus, so that the peers can
+    /// sign the envelope. The blobs are left out when the message is encoded.
     Payload(Arc<Proposal>),
-    /// Asks for the unblinded version of a signed block that has not appeared on the sender's chain, so that the sender can publish it.
+    /// Asks the node that built a blinded block for the full version. The sender has not seen the signed block on chain, and wants to
+    /// publish it.
     ///
-    /// The node that built the block has that version, and sends it just once, to the (f + 1)th peer that asks. Fewer requests do not show
-    /// that publication failed, because up to f peers may be faulty.
+    /// Up to f peers may be faulty, so one request does not prove that publication failed. The building node waits for f + 1 requests, and
+    /// then sends one copy, to the last of those requesters. No other peer gets a copy, so the block is lost if that requester fails to
+    /// publish too.
     BlockRequest {
         /// The block's slot.
         slot: Slot,
@@ -83,19 +87,24 @@ impl PeerMessage {
     }
 }
 
-/// The status that a node regularly sends to each peer. A false status can waste consensus rounds, but cannot affect safety.
+/// A regular message in which a node tells each peer whether it can vote in consensus and lead a round. Peers use it to avoid waiting for a
+/// node that cannot.
+///
+/// A false status can waste consensus rounds, but cannot affect safety.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
     /// The sender votes in QBFT consensus on the duties of this slot and later ones. `None` while it does not vote on any duty.
     pub votes_from: Option<Slot>,
-    /// The duties still in consensus for which the sender has nothing to propose as leader, for example because its beacon nodes failed or
-    /// are behind. Lists only the latest [`PeerStatus::MOST_FAILED`].
+    /// The undecided duties for which the sender would have nothing to propose if it had to lead a round. For example, its beacon nodes
+    /// have failed or are behind.
+    ///
+    /// The list has at most [`PeerStatus::MOST_FAILED`] entries, and keeps the latest duties.
     pub failed: Vec<Duty>,
     /// Whether the sender's validator client cannot sign blinded blocks. If so, a node that proposes a block to the cluster as consensus
     /// leader must not blind it.
     pub needs_full_blocks: bool,
-    /// Whether the sender's network latency is too high for a round to finish within the standard QBFT timer. Slow peers that the sender
-    /// does not need for a quorum are ignored.
+    /// Whether the sender's links to its peers are too slow for QBFT's standard round timer. The sender judges this by its round-trip times
+    /// to the fastest peers that form a quorum with it.
     pub has_slow_lines: bool,
     /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets this status's
     /// `votes_from` to `None`. That tells them not to count on it in consensus.
@@ -123,8 +132,10 @@ pub struct SyncHead {
     pub slot: Option<Slot>,
 }
 
-/// Lists the nodes that limit which protocol features the cluster can use, as seen by this node. A single connected peer that speaks only
-/// Charon's protocol turns off the consensus shortcuts of Phalanx's own *fast protocol*. `old_peers` lists such peers.
+/// The nodes that keep the cluster from using one of Phalanx's protocol features, as seen by this node.
+///
+/// While `old_peers` is not empty, consensus runs without Phalanx's shortcuts, such as skipping an offline leader's round. While
+/// `full_block_nodes` is not empty, leaders propose full blocks instead of blinding them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
     /// The connected peers that do not support Phalanx's own peer protocol. They speak only the protocol of Charon, Obol's distributed

@@ -21,8 +21,8 @@ pub(crate) enum PermitStatus {
     NotRequested,
     /// The slashing protection database has been asked for permission to sign, and has not responded yet.
     Requested,
-    /// The slashing protection database could not record the messages, so they may not be signed yet. The request is repeated at
-    /// `retry_at`, which is `None` if the validator client will have stopped waiting by then.
+    /// The slashing DB failed to record the messages, so they must not be signed. The request is repeated at `retry_at`. If a retry would
+    /// come too late for the validator client, `retry_at` is `None` and no retry happens.
     Unavailable { retry_at: Option<Time>, rejection: Rejection },
     /// Signing of blocks and attestations is suspended, for the given reason. The request for the slashing protection database's permission
     /// is held back until signing resumes.
@@ -70,7 +70,8 @@ impl PermitStatus {
         }
     }
 
-    /// Whether the validator may sign this signing root.
+    /// Checks that slashing protection has permitted the validator `key` to sign exactly this signing root. If not, returns the reason, for
+    /// example that permission is still pending or was refused.
     pub(crate) fn allows(&self, key: &GroupKey, signing_root: Root) -> Result<(), Reason> {
         match self {
             PermitStatus::NotRequested => Err(Reason::NotTheDecidedValue),

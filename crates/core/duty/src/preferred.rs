@@ -60,8 +60,11 @@ impl Preferred {
         self.published.get(&slot)?.last().map(|(_, one)| *one)
     }
 
-    /// Returns all published proposer preferences. To restore them in a new instance of this type, pass them to `publish` in the returned
-    /// order, so that the same entry is still the latest for each slot.
+    /// Returns all published proposer preferences, by slot and then oldest first. A slot can have several entries, because a reorg changes
+    /// the dependent root.
+    ///
+    /// To rebuild this state in a new `Preferred`, pass the entries to `publish` in the returned order. The order determines which entry is
+    /// the latest for its slot.
     pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
         self.published.values().flatten()
     }
@@ -71,13 +74,17 @@ impl Preferred {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node should give up the gas limit in `wanted`, and sign proposer preferences with the limit from the validator's
-    /// builder registration instead. A threshold of nodes must sign the same limit, and all nodes know that one.
+    /// Whether this node should give up the gas limit in `wanted`, and sign its proposer preferences with the limit from the validator's
+    /// builder registration.
     ///
-    /// True if no preferences are published yet, and any peer has signed preferences that differ from `wanted` only in the gas limit. It
-    /// does not help that other peers have signed `wanted`, because their signatures may turn out to be invalid.
+    /// A threshold of nodes must sign the same limit. If the nodes want different limits, they fall back on the registration, which they
+    /// all know.
     ///
-    /// Call this only after the peers have had time to sign. Otherwise the result depends only on the fastest peer.
+    /// True if no preferences are published yet, and any peer has signed preferences that differ from `wanted` only in the gas limit. One
+    /// such peer is enough, because the signatures of the peers that agree with `wanted` may turn out to be invalid.
+    ///
+    /// Call this only after the peers have had time to sign. An earlier call could give up a limit that a threshold of nodes were about to
+    /// sign.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted

@@ -24,10 +24,10 @@ const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 /// Measured round-trip times are capped at this value.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// The network counts as slow if a consensus round is estimated to take longer than this. The estimate is three round trips plus 100 ms, so
-/// the limit corresponds to a round trip of 800 ms.
+/// The network counts as slow if a consensus round is expected to take longer than this. A round is estimated at three round trips plus 100
+/// ms, so this limit corresponds to a round-trip time of 800 ms.
 ///
-/// On slower links, a leader's proposal no longer arrives within the fixed one second that the standard QBFT timer allows per round.
+/// QBFT's standard timer gives a round only one second. On a slow network, the node needs a longer timer.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// A peer's round-trip time is the median of this many samples. This ignores an outlier, such as a status message that had to wait while a
@@ -63,11 +63,12 @@ impl Peer {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
     }
 
-    /// Whether the peer is treated as speaking only Charon's protocol, because it has not sent Phalanx's periodic status message on this
-    /// connection.
+    /// Whether to treat the peer as speaking only Charon's protocol. That is assumed until the peer sends a Phalanx status message on the
+    /// current connection.
     ///
-    /// A peer that sent those messages before it reconnected gets a grace period for the first one. Otherwise each reconnect would briefly
-    /// force this node back to Charon's protocol, which sends blocks in full, with their blobs.
+    /// A peer that sent status messages on its previous connection is given `SILENCE_MS` to send a new one. A single Charon peer makes this
+    /// node fall back to Charon's protocol, which sends blocks in full, with their blobs. Without the grace period, every reconnect would
+    /// briefly trigger that fallback.
     fn is_old(&self, now: Time) -> bool {
         self.is_surely_old(now) || (self.connected_at.is_some() && self.status.is_none() && !self.was_fast)
     }
@@ -119,13 +120,13 @@ impl Presence {
         is_new
     }
 
-    /// Handles a consensus vote or a signature from the peer, which shows that it is running.
+    /// Records that a vote or a signature has arrived from the peer, in order to detect a peer that has switched from Phalanx to Charon.
     ///
-    /// A running Phalanx peer also sends a status message every second, whereas Charon sends none. So if this peer is active but its last
-    /// status has expired, it is treated as Charon from now on.
+    /// Phalanx sends a status message every second, and Charon sends none. So a peer that still votes after its last status has expired is
+    /// treated as Charon, until it sends another status.
     ///
-    /// This matters when an operator replaces Phalanx with Charon. A late status from the old process could otherwise leave the new one
-    /// marked as Phalanx.
+    /// This matters if a last status from the old Phalanx process arrives after Charon has connected. Charon would otherwise pass for a
+    /// silent Phalanx node for the rest of the connection.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -161,7 +162,7 @@ impl Presence {
     /// Returns the peers from which to request a missing consensus value, best first:
     ///
     /// 1. The `senders`, which delivered votes for the value.
-    /// 2. Peers that send periodic status messages, and so speak the Phalanx-only fast protocol.
+    /// 2. Peers that have recently sent a status message. Only Phalanx nodes send those, and only Phalanx nodes answer requests for values.
     /// 3. Newly connected peers, whose first status message may still be in flight.
     pub(crate) fn peers_to_query(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
@@ -231,8 +232,10 @@ impl Presence {
         round_timeout_ns(self.round_trip_ns(now))
     }
 
-    /// Whether the network is too slow for a consensus round to finish within QBFT's standard one-second timer. Only the round-trip times
-    /// to the fastest peers that make up a quorum count.
+    /// Whether the network is too slow for QBFT's standard one-second round timer. True if even the fastest quorum includes a peer with a
+    /// round-trip time above 800 ms.
+    ///
+    /// False if too few peers are sending status messages to make up a quorum.
     pub(crate) fn has_slow_lines(&self, now: Time) -> bool {
         self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
@@ -243,12 +246,13 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// Returns how many nanoseconds a round of consensus on a block may take before this node asks its peers to skip it.
+    /// Returns how many nanoseconds a consensus round for a block may take, before this node asks its peers to move to the next round.
     ///
-    /// Unlike for other duties, this leaves time for the slowest peer's vote. The round can then succeed even if a faster peer withholds
-    /// its vote in order to become the next leader and pick the block.
+    /// A dishonest peer could withhold its vote in order to become the next leader and pick the block. The quorum then needs the slowest
+    /// peer's vote, so this timeout leaves time for the slowest peer.
     ///
-    /// The slowest peer can raise the timeout to one second at most, because it could be slow on purpose.
+    /// A peer could also be slow on purpose, to stretch the timeout. So the allowance for the slowest peer is capped at one second. The
+    /// timeout exceeds one second only if even the fastest quorum needs longer.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }
@@ -258,7 +262,8 @@ impl Presence {
         round_timeout_ns(self.farthest_ns(now))
     }
 
-    /// Returns the highest round-trip time among the peers that are sending statuses.
+    /// Returns the highest round-trip time among the peers that have sent a heartbeat (`PeerStatus`) within the last `SILENCE_MS`. Zero if
+    /// no peer has.
     fn farthest_ns(&self, now: Time) -> i64 {
         self.round_trips_ns(now).max().unwrap_or(0)
     }

@@ -46,7 +46,8 @@ pub struct Topic {
 /// One peer's ranked lists of the versions, protocols and block types that it supports, signed by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedPriorities {
-    /// The peer's ranked lists, ID and duty, which `signature` covers.
+    /// The signed message: the peer's rankings of the software versions, protocols and block types that it supports. It also names the
+    /// peer, and the exchange that the rankings were sent for.
     pub preferences: PeerPriorities,
     /// The signature over `preferences`, by the node that they describe.
     pub signature: Vec<u8>,
@@ -58,7 +59,8 @@ pub struct SignedPriorities {
 /// included, so that peers can check the result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
-    /// The peers' signed, ranked lists of the versions, protocols and block types that they support, as received by the leader.
+    /// The signed lists from which the consensus leader computed `topics`, included so that other nodes can check the result. Only the
+    /// lists that the leader collected are here, so some nodes may be missing.
     pub reports: Vec<SignedPriorities>,
     /// The result of merging the nodes' preferences. Has one entry per topic, such as `version` or `protocol`, with the options that enough
     /// nodes support, most preferred first.
@@ -66,8 +68,8 @@ pub struct CommonPriorities {
 }
 
 impl CommonPriorities {
-    /// Returns the options that enough peers support for `topic`, most preferred first. For example, the topic `PROTOCOLS` yields
-    /// protocols.
+    /// Returns the merged ranking for one `topic`, such as `VERSIONS` for software versions. The ranking has the options that at least a
+    /// signing threshold of nodes support, ordered by the nodes' combined preference, best first.
     pub fn on(&self, topic: &str) -> impl Iterator<Item = &str> {
         let topic = self.topics.iter().find(|scored| scored.topic == topic);
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
@@ -85,16 +87,20 @@ impl CommonPriorities {
             .collect()
     }
 
-    /// Whether so many peers reject builder blocks that the rest cannot reach the threshold. A peer without an entry in `reports` counts as
-    /// accepting them, because the consensus leader may have left that entry out.
+    /// Whether so many nodes reject builder blocks that the rest cannot reach `threshold`. With four `peers` and a threshold of three, that
+    /// takes two nodes.
+    ///
+    /// Only an explicit rejection in `self.reports` counts. A missing report says nothing about a node, because the consensus leader may
+    /// have left the report out.
     pub fn rules_out_builders(&self, peers: usize, threshold: usize) -> bool {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Verifies the consensus leader's summary of which versions, protocols and block types the nodes have in common.
+    /// Whether the consensus leader's merged ranking, `self.topics`, really follows from the nodes' lists in `self.reports`. This repeats
+    /// the merge, keeping the options that at least `minimum` nodes support.
     ///
-    /// This recomputes the summary from the peers' own preference lists (`self.reports`), keeping the entries that at least `minimum` peers
-    /// list. Returns true if it matches the leader's (`self.topics`), and all the lists were sent for `duty`.
+    /// The nodes exchange their lists once per epoch, and `duty` identifies the current exchange. Returns false if any list is from a
+    /// different exchange.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -125,7 +131,8 @@ pub enum PriorityError {
     /// No peer sent its lists of supported versions, protocols and block types, so there is nothing to merge.
     #[error("no peer sent preferences")]
     Empty,
-    /// The peers' lists of supported options do not all belong to the same exchange: their `duty` fields differ.
+    /// The peers' lists have different `duty` fields. The nodes exchange their lists of supported versions, protocols and block types once
+    /// per epoch, and `duty` identifies the exchange. Lists from different exchanges cannot be merged.
     #[error("the preferences are for different duties")]
     DifferentDuties,
     /// The same peer ID appears twice among the peers' rankings of their supported versions, protocols and block types.

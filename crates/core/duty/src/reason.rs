@@ -54,10 +54,10 @@ pub enum Reason {
     /// The beacon nodes returned attestation data, but too few of them have confirmed its source and target checkpoints, as required by
     /// settings such as `--beacon-node-quorum` and `--two-client-rule`.
     CheckpointsUnconfirmed,
-    /// This node's beacon nodes contradict the source checkpoint that the cluster agreed on.
+    /// This node did not sign the attestation, because its beacon nodes contradict the source checkpoint that consensus decided.
     ///
-    /// Checked only if the signing threshold is higher than the consensus quorum. Otherwise the nodes that agreed are enough to sign the
-    /// attestation, so this node could not stop it by refusing.
+    /// The refusal is meant to stop an attestation with a wrong source. It applies only if the signing threshold is higher than the
+    /// consensus quorum. Otherwise the quorum that made the decision could complete the signature without this node.
     SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
@@ -95,7 +95,10 @@ pub enum Reason {
     /// The proposed sync contribution is for a different block root than the one that the validator signed in its sync committee message
     /// for the slot.
     OtherBlock,
-    /// The data proposed in consensus gives different aggregates to validators in the same committee.
+    /// A consensus value lists an empty aggregate, or different aggregates for two aggregators of the same committee. Validator clients
+    /// request aggregates by committee, so each committee can have only one.
+    ///
+    /// The same rule applies to sync contributions for the same subcommittee and block.
     AggregatesDiffer,
     /// The aggregate is missing attestations that the local beacon node has.
     ThinAggregate,
@@ -136,8 +139,11 @@ pub enum Reason {
     /// The proposed block treats its parent's execution payload as missing (Gloas), but the local beacon node has that payload and builds
     /// on it.
     ParentPayloadDropped,
-    /// The proposed block pays the proposer too little: its bid is below `--builder-min-bid`, or its bid or empty payload is worth clearly
-    /// less than this node's own block.
+    /// The proposed block pays the proposer too little. One of these applies:
+    ///
+    /// - Its builder bid is below `--builder-min-bid`.
+    /// - Its builder bid is too low compared with this node's own block, normally less than half of its value.
+    /// - Its payload has no transactions and so pays nothing, while this node's own block pays at least 0.01 ETH.
     PaysTooLittle,
     /// The attestation's head does not descend from its target checkpoint.
     HeadOffTarget,
@@ -147,15 +153,17 @@ pub enum Reason {
     NoBlock,
     /// The local beacon node built the block too late for the cluster to agree on it and sign it.
     BlockLate,
-    /// The cluster decided too close to the deadline to sign.
+    /// Consensus on the duty's data finished so late that there was no time left to sign before the deadline.
     DecidedLate,
     /// Enough partial signatures arrived, but some only after the deadline.
     PartialsLate,
     /// The local beacon node's head is not verified, so no sync committee duty is signed.
     HeadOptimistic,
-    /// The node that built the decided block has not published it, or has not sent its payload.
+    /// Another node built the decided block and kept its execution payload, but has not delivered. Before Gloas, that node has not
+    /// published the block. From Gloas on, it has not sent this node the payload envelope to sign.
     LeaderDidNotPublish,
-    /// Another node was responsible for publishing the decided block, and the local beacon nodes cannot show whether it did.
+    /// The outcome of the block proposal is unknown. Another node had to publish the block, and this node's beacon nodes are too unhealthy
+    /// or too far behind to show whether that happened.
     PublicationUnseen,
     /// The validator is slashed.
     ValidatorSlashed,

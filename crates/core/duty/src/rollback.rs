@@ -34,20 +34,24 @@ pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 /// The highest source epoch, target epoch and block slot that each peer was seen to sign, for each validator.
 pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 
-/// A node's record of its peers' signatures, in the form that is stored on disk.
+/// A node's saved record of the highest attestation epochs and block slots that it has seen its peers sign. The signatures themselves are
+/// not kept.
+///
+/// Each peer asks for its own part of the record, to check that its slashing DB is up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerMemory {
     /// For each peer and validator, the highest epochs and slot that the peer was seen to sign.
     pub seen: PeerWatermarks,
-    /// When this node began recording its peers' signatures. This tells a peer how far back it can rely on the record when it checks its
-    /// own slashing DB. Downtime of up to one slot does not reset it.
+    /// When this node began recording what its peers sign. A peer cannot rely on the record for anything that it signed before then.
+    ///
+    /// This time survives a restart, if this node was down for at most one slot.
     pub since: Time,
     /// For each peer, the time since which this node has been in continuous contact with it, and so has received all its signatures. A
     /// short interruption does not count, because the peer resends its latest signatures.
     ///
     /// Lists only the peers that were still in contact when this `PeerMemory` was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this record was saved to disk. It covers no signatures that peers sent after this time.
+    /// When this snapshot was taken. Anything that peers signed later is missing from it.
     pub until: Time,
 }
 
@@ -67,9 +71,10 @@ pub struct WatermarkQuery {
     /// Identifies the sending process. Two copies of a node that was started twice share the same node key, so the recipient needs this to
     /// tell them apart.
     pub instance: InstanceId,
-    /// The `at` timestamp of the last `WatermarkReply` that this process got from the peer, or `None` before the first reply. Echoing it
-    /// proves that this process was running when that reply was sent. That lets the peer tell a restart from two copies of the node running
-    /// at once.
+    /// A copy of `at`, the peer's timestamp, from the last `WatermarkReply` that the sender got. `None` before the first reply.
+    ///
+    /// Echoing the timestamp proves that the sending process was running at that time. So the peer knows that each process ran from its
+    /// first echoed timestamp to its last. If those periods overlap for two processes of one node, the node is running twice.
     pub echo: Option<Time>,
     /// Whether the querying node wants to know the highest epochs and slot that it has been seen to sign. It compares them with its
     /// slashing DB, to detect that the database is outdated.
@@ -82,14 +87,15 @@ pub struct WatermarkQuery {
 /// whether the peer sees two processes running as that node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatermarkReply {
-    /// When the peer replied, by the peer's clock.
+    /// When the replying peer sent this reply, by its own clock.
     ///
-    /// The querying node sends this timestamp back in its next query, as proof that its process was running then. That lets the peer tell a
-    /// restart of the node from two copies running at the same time.
+    /// The querying process echoes the timestamp in its next query, as proof that it was running at that time. From these echoes, the peer
+    /// learns the period in which each process ran. Overlapping periods reveal a node that is running twice.
     pub at: Time,
     /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query set `wants_watermarks`.
     pub seen: Option<Watermarks>,
-    /// The time since which the replying peer has been running and recording signatures. Older releases do not report it.
+    /// The time since which the replying peer has been running and recording the querying node's signatures. This tells the querying node
+    /// how far back the peer's records go. Older releases do not report it.
     pub since: Option<Time>,
     /// The time since which the replying peer has been in uninterrupted contact with the querying node. It may have missed that node's
     /// signatures before then. Older releases do not report this.
@@ -116,28 +122,35 @@ pub(crate) struct RollbackCheck {
     /// when they check their slashing DBs. Downtime of up to one slot does not reset it.
     recording_since: Time,
     links: Links,
-    /// When each peer's current process started, taken from its latest `WatermarkQuery`. Older releases do not report since when they have
-    /// been recording signatures, so this time is used instead.
+    /// When each peer's current process started, taken from its latest `WatermarkQuery`.
+    ///
+    /// This node needs to know how far back a peer's record of its signatures goes, but older releases do not report that. A peer records
+    /// signatures for as long as it runs, so its start time serves as a substitute.
     peers_began: BTreeMap<PeerIndex, Time>,
-    /// For each validator, the highest epochs and slot of the partial signatures that this process has sent to peers.
+    /// For each validator, the highest attestation source epoch, attestation target epoch and block slot for which this process has sent
+    /// peers a partial signature.
     sent: Watermarks,
-    /// For each validator, the highest epochs and slot that peers have seen signed with this node's key shares, but not by this process.
-    /// The signer may be an earlier run of this node, or a second running copy. The slashing DB has been updated from the same peer
-    /// reports.
+    /// For each validator, the highest epochs and slot that another process has signed with this node's key shares, according to peers.
+    /// That process may be an earlier run of this node, or a second running copy.
+    ///
+    /// The slashing DB has been given these values too, so it refuses new conflicting messages. But it may have permitted a conflicting
+    /// message before then. This map is used to find and revoke such permits.
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// The signing restrictions as of the last call to `poll_clearance_change`. They limit attestations and blocks while the slashing DB
-    /// might be outdated. Kept to detect a change, after which held-back duties are retried.
+    /// Which attestations and blocks this node was allowed to sign when it last checked. While the slashing DB might be outdated, that is
+    /// either none, or only those after a certain epoch and slot.
+    ///
+    /// When the current `Clearance` differs from this one, duties that were held back are retried.
     previous_clearance: Clearance,
     /// Whether the latest attestation was held back because it could be a surround vote. Its source epoch was low enough to surround an
     /// earlier attestation that may be missing from the slashing DB. The risk ends once the chain justifies a later epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
-    /// The timestamp in each peer's latest reply to this node's periodic `WatermarkQuery`, by that peer's clock.
+    /// The timestamp in each peer's latest `WatermarkReply`, by that peer's clock.
     ///
-    /// The next query sends it back, as proof that this process was running then. That lets the peer tell a restart of this node from two
-    /// copies running at the same time.
+    /// The next query echoes the timestamp, to prove that this process was running at that time. The peer uses such proofs to tell a
+    /// restart from two copies of this node running at once.
     reply_timestamps: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
@@ -166,11 +179,12 @@ impl RollbackCheck {
         }
     }
 
-    /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart. Peers ask for these to check
-    /// that their slashing DBs are up to date.
+    /// Loads the record of what the peers have signed, as saved before the restart. Peers query the record to check that their slashing DBs
+    /// are up to date.
     ///
-    /// Peers also need to know since when this node has missed none of their signatures. That stays `memory.since` if the node was down for
-    /// at most `max_downtime_ns`, because they resend what it missed. After a longer downtime, it is the time of the restart.
+    /// Peers also need to know how far back the record is complete. They resend the signatures that this node missed in a short downtime.
+    /// So after a downtime of at most `max_downtime_ns`, the record still counts as complete since `memory.since`. After a longer downtime,
+    /// it counts as complete only since the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -185,7 +199,8 @@ impl RollbackCheck {
         }
     }
 
-    /// Records that `peer` signed the epochs or slot in `highest` for the validator `key`. Only the highest values seen are kept.
+    /// Records that `peer` signed an attestation or a block for the validator `key`. `highest` holds the attestation's source and target
+    /// epochs, or the block's slot. Only the highest values seen are kept.
     pub(crate) fn see(&mut self, peer: PeerIndex, key: GroupKey, highest: Watermark) {
         raise(self.seen.entry(peer).or_default(), key, highest);
     }
@@ -200,10 +215,14 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Stores how far back a peer's record of this node's signatures is complete. That is the later of two times from its reply: when it
-    /// started keeping the record (`peer_recording_since`), and when its uninterrupted contact with this node began (`linked_since`).
+    /// Stores the time since which `peer` has seen everything that this node signed. Before that time, the peer may have missed signatures,
+    /// so its report cannot show that the slashing DB is up to date.
     ///
-    /// Both times are by the peer's clock. If `clocks_agree` is false, the record is not assumed to be complete for any period.
+    /// The time is the later of two from the peer's `WatermarkReply`: when the peer began recording (`peer_recording_since`), and when its
+    /// unbroken contact with this node began (`linked_since`). Older releases report neither, and the start of the peer's process is used
+    /// instead.
+    ///
+    /// Both times are by the peer's clock. If `clocks_agree` is false, the peer is not assumed to have seen everything for any period.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -240,9 +259,11 @@ impl RollbackCheck {
         self.trust.take_claims(peer, claimed, &self.sent, limit, now)
     }
 
-    /// Notes in memory that an earlier or duplicate process has signed with this node's key shares: peers have seen a signature that was
-    /// missing from the slashing DB. `highest` holds the attestation's epochs or the block's slot. From then on,
-    /// `conflicts_with_other_process` flags messages that could conflict with it.
+    /// Records that another process has signed with this node's key share for the validator `key`. That process is an earlier run of this
+    /// node, or a second copy.
+    ///
+    /// `highest` has the attestation epochs and block slot that peers have seen signed, but that the slashing DB lacked. They are kept in
+    /// memory for `conflicts_with_other_process`.
     pub(crate) fn note_foreign(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.foreign, key, highest);
     }
@@ -271,7 +292,8 @@ impl RollbackCheck {
         &self.seen
     }
 
-    /// Returns for how many (peer, validator) pairs this node stores the highest signed epochs and slot.
+    /// Returns the number of watermarks that this node stores for its peers. A watermark is the highest source epoch, target epoch and
+    /// block slot that one peer has signed for one validator.
     pub(crate) fn watermark_count(&self) -> usize {
         self.seen.values().map(Watermarks::len).sum()
     }
@@ -296,11 +318,11 @@ impl RollbackCheck {
         }
     }
 
-    /// Builds the periodic query to a peer. The query asks for the highest epochs and slot that the peer has seen this node sign, unless
-    /// the peer has already reported them.
+    /// Builds the periodic query to the peer `to`. Until the peer has reported the highest epochs and slot that it has seen this node sign,
+    /// the query asks for them.
     ///
-    /// It also echoes the timestamp of the peer's last reply, to prove that this process was running then. The peer can thus tell whether
-    /// two processes of this node were running at the same time.
+    /// The query also lets the peer detect a second copy of this node. For that, it carries this process's ID and echoes the timestamp of
+    /// the peer's last reply.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -311,17 +333,17 @@ impl RollbackCheck {
 
     /// Stores the timestamp from a peer's reply, to echo it in the next query to that peer.
     ///
-    /// Only a process that received the reply can know the timestamp, so the echo proves that this process was running then. The peer uses
-    /// this to tell a restart of this node from two copies that run at once.
+    /// The echoes prove to the peer in which period this process was running. After a restart, the periods of the old and the new process
+    /// follow each other. If two copies of the node run at once, their periods overlap.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }
 
-    /// Returns true if it is time to ask the peers what they have seen this node sign (`WatermarkQuery`), and then schedules the next
-    /// query.
+    /// Returns true if it is time to send the peers the next `WatermarkQuery`, which asks what they have seen this node sign. If so, also
+    /// restarts the timer.
     ///
-    /// Queries go out twice a slot. They go out twelve times a slot while this node may sign no attestation or block, because it has not
-    /// yet ruled out that its slashing DB is outdated.
+    /// Queries normally go out twice a slot. While the check for an outdated slashing DB blocks all attestations and blocks, the replies
+    /// are urgent, so queries go out twelve times a slot.
     pub(crate) fn poll_query_timer(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -383,7 +405,7 @@ impl RollbackCheck {
         if may_conflict_with_lost_signature { Some(Reason::LedgerUnwitnessed) } else { None }
     }
 
-    /// Returns when the check for an outdated slashing DB must next run even if no input arrives, for example to query the peers.
+    /// Returns when the check for an outdated slashing DB next has timed work to do, such as querying the peers.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Time {
         self.trust.deadline(now, window).map_or(self.query_at, |at| at.min(self.query_at))
     }

@@ -33,14 +33,15 @@ const KINDS: [DutyKind; 6] = [
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
-    /// When each epoch's duties were last requested. They are requested at most once a slot, unless a request has failed or a new head
-    /// suggests that the response has changed.
+    /// When each epoch's duties were last requested from the beacon node. This limits the requests to one per slot. An extra request is
+    /// allowed after a failure, or if a head event shows that the duties may have changed, for example through a new dependent root.
     requested: BTreeMap<Epoch, Time>,
     retries: Retries,
     /// An epoch whose duties are to be requested without delay, because a validator client is already waiting for them.
     demanded: Option<Epoch>,
     head: Option<Head>,
-    /// The latest block that became a verified (non-optimistic) head before its slot's attestations were due.
+    /// The latest block that arrived on time: it became this node's head, fully verified, before its slot's attestations were due.
+    /// Attesters have voted for such a block, so this node normally rejects a proposal that would orphan it.
     timely: Option<Root>,
     /// Whether each recent head was optimistic when it was announced, by slot.
     optimistic: BTreeMap<Slot, bool>,
@@ -87,8 +88,9 @@ impl Schedule {
         self.epochs.get(&epoch)?.proposers.get(&slot)
     }
 
-    /// Returns the cluster's sync committee members that should sign in the slot. Empty for slot 0, whose head is the genesis block: most
-    /// clients wait for a real block.
+    /// Returns the cluster's validators that are expected to sign a sync committee message in `slot`.
+    ///
+    /// The result is empty for slot 0. The head is then the genesis block, which most validator clients do not sign.
     pub(crate) fn sync_members(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         if slot == Slot(0) { &NO_MEMBERS } else { self.sync_committee(window, slot) }
     }
@@ -96,7 +98,7 @@ impl Schedule {
     /// Returns the cluster's validators that may sign sync committee messages in `slot`. The messages go into the block of `slot + 1`, so
     /// the sync committee of that later slot applies.
     ///
-    /// Unlike the `sync_members` method, this does not treat slot 0 as empty, because Prysm's validator client signs the genesis block.
+    /// The committee is returned even for slot 0, because Prysm's validator client signs a message for the genesis block.
     pub(crate) fn sync_committee(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         let epoch = window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
         self.epochs.get(&epoch).map_or(&NO_MEMBERS, |resolved| &resolved.sync_members)
@@ -222,11 +224,11 @@ impl Schedule {
         is_repeated && self.head.is_some_and(contradicts)
     }
 
-    /// Schedules a quick retry after a beacon node has failed to return some kinds of duty for `epoch`, if they are already needed in the
-    /// current slot. Otherwise the next periodic request, made at most once a slot, fetches them.
+    /// Records that a beacon node failed to return some or all of the duties for `epoch`, and schedules a quick retry if they are urgent.
+    /// Duties that are not urgent wait for the next periodic request, which is made at most once a slot.
     ///
-    /// Set `is_needed_ahead` if the missing duties are needed one slot before `epoch` starts. That applies to sync committee duties. From
-    /// Gloas on it also applies to proposer duties, because proposer preferences are sent in advance.
+    /// The duties are urgent once `epoch` has begun. If `is_needed_ahead` is set, they are urgent one slot earlier. Set it if sync
+    /// committee duties are missing. From Gloas on, also set it for proposer duties, because proposer preferences are sent in advance.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -238,12 +240,14 @@ impl Schedule {
         }
     }
 
-    /// Records that the duties for `epoch` came only from unhealthy beacon nodes. `stated_head` is the head slot that those beacon nodes
-    /// reported.
+    /// Marks the duties for `epoch` as possibly wrong if the beacon nodes were too far behind to compute them. Call this when the duties
+    /// came only from unhealthy beacon nodes.
     ///
-    /// The duties depend on every block up to the end of `epoch - 2`. If the head is older than that, the duties are marked as possibly
-    /// wrong (see `is_from_lagging_node`). The same applies if `stated_head` is `None`, because such a beacon node is just starting and may
-    /// have lost its blocks.
+    /// The RANDAO seed for `epoch` depends on every block up to the end of `epoch - 2`. So the beacon nodes are too far behind if their
+    /// head is older than that.
+    ///
+    /// `stated_head` is the head slot that they reported, or `None` if they reported none. A beacon node that reports no head is just
+    /// starting and may have lost its blocks, so `None` counts as slot 0.
     pub(crate) fn note_unhealthy_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
         let is_old = |head: Slot| head.0.saturating_add(1) < seeded_before.0;
@@ -266,7 +270,10 @@ impl Schedule {
         is_shuffled && resolved.is_some_and(|resolved| resolved.lags_in(duty.slot))
     }
 
-    /// Sets the head. If the head shows that duties have changed, the engine requests them again.
+    /// Records a new head block.
+    ///
+    /// If the head's dependent roots do not match the stored duties, a reorg has changed those duties. This method then marks them as
+    /// outdated, so that they are requested again.
     pub(crate) fn set_head(&mut self, window: &Window, head: Head) {
         let epoch = window.spec().epoch_of(head.slot);
         self.outdate_if_moved(epoch, head.previous_dependent_root);
@@ -410,7 +417,8 @@ impl Schedule {
         (is_early || now >= self.latest_begin(window, duty)) && now < window.deadline(duty)
     }
 
-    /// Returns when the duty starts if nothing triggers it earlier. This is normally its due time.
+    /// Returns the time at which this node starts work on the duty at the latest. That is normally the duty's scheduled time in the slot,
+    /// such as the attestation time. Attestations and sync committee messages can start sooner, when the slot's block arrives.
     ///
     /// If a reorg has made the attester duties outdated, an attestation waits for the new duties, at most until aggregates are due.
     /// Attesting in the wrong slot earns nothing, and uses up the validator's only attestation of the epoch.
@@ -433,8 +441,10 @@ impl Schedule {
         self.quiet_until.is_some_and(|until| now < until)
     }
 
-    /// Caches the next time at which a duty may start, or duties may need fetching from the beacon node. The caller need not check the
-    /// schedule again until then. Call this after starting every duty that can start now.
+    /// Caches the time of the schedule's next event, so that the caller need not check the schedule before then. An event is either the
+    /// start of a duty or a request to the beacon node for duties.
+    ///
+    /// Call this after starting every duty that can start now.
     pub(crate) fn settle(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
         // Before genesis the schedule is never quiet, so that the first epoch's duties are requested once a slot.
@@ -489,8 +499,10 @@ impl Schedule {
     }
 }
 
-/// Maps `kind` to the kind of beacon node duty list that names its validators. For example, `Randao` maps to `Proposer`, because the
-/// proposer signs the RANDAO reveal.
+/// Returns which of the beacon node's duty lists says who has a duty of this `kind`. The lists are named `Proposer`, `Attester`,
+/// `SyncMessage` and `PayloadAttestation`.
+///
+/// For example, `Randao` maps to `Proposer`, because the proposer signs the RANDAO reveal.
 fn resolved_with(kind: DutyKind) -> DutyKind {
     match kind {
         DutyKind::Proposer

@@ -62,8 +62,11 @@ impl SelectionRequest {
         }
     }
 
-    /// Returns the aggregation duty for which the validator client wants the combined selection proofs. Returns `None` for `Aggregators`,
-    /// where the client gets no proofs back, only a yes or no on whether each validator is an aggregator.
+    /// Returns the duty for which the validator client needs the combined selection proofs: aggregating attestations, or making sync
+    /// committee contributions.
+    ///
+    /// Returns `None` if the client wants no proofs back. That is the case for the `Aggregators` variant, which only asks whether each
+    /// validator is an aggregator.
     pub(crate) fn purpose(&self) -> Option<DutyKind> {
         match self {
             SelectionRequest::Committee(_) => Some(DutyKind::Aggregator),

@@ -36,8 +36,10 @@ pub(crate) struct DutyState {
     /// Why this node delayed signing, for example because its slashing DB might have been outdated. Set only if signing became possible too
     /// late: the duty's slot was over, and the validator client had stopped waiting. Used to explain the miss.
     pub(crate) withheld_too_long: Option<Reason>,
-    /// Whether all of this node's beacon nodes were unhealthy when the cluster reached consensus on what to sign for this duty. Used to
-    /// explain a missed attestation, and to skip fetching a block from peers that this node could not publish.
+    /// Whether all of this node's beacon nodes were unhealthy when the cluster decided what to sign for this duty.
+    ///
+    /// This can explain a missed attestation. It also stops the node from fetching the full block from its peers, because the node would
+    /// have no beacon node to publish the block with.
     pub(crate) is_decided_while_unhealthy: bool,
     /// The validators that are expected to perform this duty, each mapped to whether its signature has been published. For sync committee
     /// contributions, there is one entry per validator and subcommittee.
@@ -45,7 +47,7 @@ pub(crate) struct DutyState {
     /// When each of the duty's steps finished. Used to explain a missed duty.
     pub(crate) times: Times,
     /// The peers whose partial signature arrived after the deadline, each with the validator that it signed for. Covers only the validators
-    /// in `expected`.
+    /// that this node expected to perform the duty.
     late: BTreeSet<(Assignment, PeerIndex)>,
 }
 
@@ -169,10 +171,10 @@ impl DutyState {
         is_new
     }
 
-    /// Makes the validator in `assignment` the one that is expected to perform a single-validator duty, such as a proposal. A reorg or a
-    /// lagging beacon node may have led this node to expect another.
+    /// Replaces the validator that is expected to perform a single-validator duty, such as a proposal, with `assignment`. A reorg or a
+    /// lagging beacon node may have led this node to expect the wrong validator.
     ///
-    /// Returns false if no validator was expected, or if the expected one has already done the duty.
+    /// Changes nothing and returns false if no validator was expected, or if the duty is already done.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(previous) = self.expected.first_entry() else { return false };
         let is_done = *previous.get();

@@ -30,9 +30,9 @@ pub(crate) struct SyncHeads {
 pub(crate) struct Choice<'a> {
     /// The slot of the sync committee messages.
     pub(crate) slot: Slot,
-    /// The local beacon node's head at the time of the validator client's request.
+    /// This node's own candidate: the local beacon node's head when the validator client asked which block root to sign.
     pub(crate) own: SyncHead,
-    /// How many peers may still announce a head.
+    /// How many online peers this node is still waiting for, to hear which head they would sign. Zero once the wait has timed out.
     pub(crate) pending: usize,
     pub(crate) threshold: usize,
     pub(crate) faults: usize,

@@ -18,8 +18,8 @@ pub(crate) enum Timer {
     /// Fires to check whether the peers' partial signatures show which block or other data consensus decided on. This lets the node catch
     /// up if it missed the QBFT COMMIT messages that carry the decision.
     Follow,
-    /// Fires when this node stops waiting for its own beacon node to build a block. It then validates the block proposed by the consensus
-    /// leader without comparing the two.
+    /// Fires when this node stops waiting for its own beacon node to build a block. The node wanted that block as a reference, for example
+    /// to check that the consensus leader's block pays enough. It now validates the leader's block without a reference.
     OwnBlock,
     /// Fires when consensus has stayed undecided for so long after the duty was due that validation may be relaxed. This node may then
     /// accept a proposal that differs from its own beacon node's view, such as an attestation to an unknown head.
@@ -27,7 +27,8 @@ pub(crate) enum Timer {
     /// Fires when a request that was sent to several beacon nodes should stop waiting for a slow one, and proceed with the responses so
     /// far.
     FanOut,
-    /// Fires to ask the beacon node again for the duty's data, or whether it has verified a block that a peer's proposal depends on.
+    /// Fires to retry requests to the beacon node. One such request fetches the duty's data. Another checks a block that a peer's proposal
+    /// depends on, if that block was unknown or optimistic before.
     Retry,
     /// Fires to ask the next peer for a block or other data that this node knows only by the hash in a consensus message.
     ValueRequest,

@@ -81,12 +81,14 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
     /// The attestation data from the local beacon node.
     pub(crate) own: Option<&'a AttestationData>,
-    /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
+    /// Whether the local beacon node knows and has verified the head block that the proposed attestation data votes for. `None` until the
+    /// beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The target checkpoint root that goes with the proposed attestation's head: the block at the epoch boundary in that head's chain.
+    /// The target root that the proposed attestation must have, given the head that it votes for. This is the epoch boundary block on that
+    /// head's branch.
     ///
-    /// `None` if it is unknown. Also `None` if that chain and the local beacon node's share a block later than the epoch's first slot,
-    /// because the local beacon node's target then applies.
+    /// `None` if the root is unknown. Also `None` if the branch shares a block with the local chain after the epoch's first slot. The right
+    /// target is then the local beacon node's, which validation compares separately.
     pub(crate) checkpoint_of_head: Option<Root>,
     /// Whether to accept the consensus leader's attestation data even though its target checkpoint differs from the local beacon node's.
     ///
@@ -169,7 +171,11 @@ fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_
     }
 }
 
-/// The checks of attestation data that do not depend on the state of the chain.
+/// Checks that proposed attestation data is well formed, without using chain state:
+///
+/// - Every validator in `set` has the same `data`, and both the data and the duties are for `slot`.
+/// - The `index` is valid for the slot's fork.
+/// - The target epoch is the slot's epoch, and the source epoch is earlier. In epoch 0, both are 0.
 fn check_without_chain(
     set: &BTreeMap<GroupKey, AttesterDatum>,
     data: &AttestationData,
@@ -217,15 +223,21 @@ pub(crate) struct PayloadVoteView<'a> {
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
     /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
-    /// Whether consensus on the payload attestations has taken long enough to relax validation: at least f + 1 rounds, where f is the
-    /// number of faulty nodes tolerated.
+    /// Whether consensus has taken long enough to relax validation. That takes at least f + 1 rounds, where f is the number of faulty nodes
+    /// tolerated.
     ///
-    /// The leader's proposal is then accepted even if it has no attestation for some of the cluster's validators on the payload timeliness
-    /// committee. It may also disagree with the local beacon node about the payload, which may have reached other nodes but not this one.
+    /// This node then accepts a proposal that leaves out some of the cluster's committee members. It also accepts one that disagrees with
+    /// the local beacon node about the payload, because the payload can reach nodes at different times.
     pub(crate) is_late: bool,
 }
 
-/// Validates the payload attestations proposed for a slot. They are not slashable, so a wrong one only loses its reward.
+/// Validates the payload attestations that the consensus leader proposes for a slot.
+///
+/// They must be identical, be for members of the slot's payload timeliness committee, and name the same block as the local beacon node
+/// does.
+///
+/// Normally they must also cover all of the cluster's members, and agree with the local beacon node about the payload. These two rules are
+/// dropped once consensus has stalled (`view.is_late`). A wrong payload attestation is not slashable, and only loses its reward.
 pub(crate) fn payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     view: &PayloadVoteView<'_>,
@@ -251,7 +263,7 @@ pub(crate) fn payload_votes(
     }
 }
 
-/// The checks of payload attestations that do not depend on the state of the chain.
+/// Checks that there is at least one payload attestation, that all are identical, and that they are for `slot`. Needs no chain state.
 fn intrinsic_payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     slot: Slot,

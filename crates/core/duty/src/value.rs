@@ -115,7 +115,7 @@ impl Content {
     }
 }
 
-/// Aggregates by aggregating validator. Cheap to clone.
+/// The aggregate attestation for each aggregator, keyed by the aggregator's public key. Cheap to clone.
 pub type AggregateSet = Arc<BTreeMap<GroupKey, Attestation>>;
 
 /// Sync committee contributions, keyed by the aggregating validator. Each list is sorted by subcommittee index. Cheap to clone.

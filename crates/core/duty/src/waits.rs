@@ -10,12 +10,12 @@ use crate::{DutyKind, Reason};
 
 /// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may.
 ///
-/// Beacon nodes may count aggregates, sync committee duties and payload attestations as validator activity. Signing them could keep a
-/// doppelganger check from ever seeing a quiet epoch. So they are held back whenever such a check may be waiting:
+/// A doppelganger check waits for epochs in which the validators are silent. Beacon nodes may count aggregates, sync committee duties and
+/// payload attestations as activity, so signing these could keep a check from ever finishing. They are therefore held back in two cases:
 ///
-/// - While this node runs its own check.
-/// - While signing is halted after a slashing (`brake`). With nobody attesting, a peer that was restored from a backup can finish its check
-///   only by seeing quiet epochs.
+/// - This node is running a check.
+/// - Signing is halted after a slashing (`brake`). A peer that was restored from a backup may be running a check, and during the halt it
+///   depends on silent epochs to finish.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

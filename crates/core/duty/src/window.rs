@@ -106,11 +106,11 @@ impl Window {
     /// Returns the deadline for responding to a validator client's request for selection proofs. At the deadline, the client gets whichever
     /// proofs are available.
     ///
-    /// The deadline is the earlier of these times, but at least 1/12 of a slot after `now`:
+    /// Clients normally give up after a slot, so the deadline is at most 3/4 of a slot after `now`.
     ///
-    /// - 3/4 of a slot after `now`, because clients normally give up after a slot.
-    /// - 1/12 of a slot before `needed_for` is due. That is the first aggregation duty that needs one of the proofs. Clients stop waiting
-    ///   when it is due, and some then skip the aggregation.
+    /// `needed_for` is the first aggregation duty that needs one of the proofs. Clients also stop waiting when that duty is due, and some
+    /// then skip the aggregation. So the deadline is brought forward to 1/12 of a slot before the duty, but never to less than 1/12 of a
+    /// slot after `now`.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };

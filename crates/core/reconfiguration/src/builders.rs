@@ -21,8 +21,10 @@ const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 pub struct BuilderReport {
     /// The reporting node's copy of the cluster's builder list.
     list: BuilderList,
-    /// A hash of the data that this node's proposers sign to authenticate to each builder. It covers both the cluster's shared builder list
-    /// and the builders in this node's own settings. The data can be secret, so peers compare only this hash.
+    /// A hash of the authentication data for all of this node's builders, both from the cluster's list and from the node's own settings. A
+    /// validator signs a builder's `data` to authenticate its requests to that builder.
+    ///
+    /// Peers compare the hash to detect mismatched settings. The data itself is not sent in this field, because it can be secret.
     #[serde(rename = "signed")]
     data_hash: Root,
 }
@@ -63,10 +65,11 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// Returns the peers whose builder configuration differs from `own`, this node's report.
+    /// Returns the peers whose builder configuration differs from this node's, which is `own`. Two things are compared:
     ///
-    /// A peer differs if its copy of the cluster's builder list has different builders. It also differs if it has configured different
-    /// bytes for proposers to sign when they authenticate to a builder (see `BuilderReport::data_hash`).
+    /// - The builders in each node's copy of the cluster's builder list.
+    /// - A hash of the builders' `data` settings. A builder's `data` is the value, possibly secret, that a proposer signs to authenticate
+    ///   to that builder.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,

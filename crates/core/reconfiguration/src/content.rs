@@ -28,7 +28,8 @@ pub enum Content {
         /// The new fee recipients and gas limits, each with the validators that it applies to.
         groups: Vec<FeeGroup>,
     },
-    /// Signs and publishes voluntary exits.
+    /// Exits validators. The nodes sign a voluntary exit for each listed validator, combine their partial signatures, and publish the
+    /// exits.
     Exit {
         /// The `VoluntaryExit::epoch` to sign: the earliest epoch in which the exits can be processed. It is fixed here because all
         /// operators must sign the same message.
@@ -47,10 +48,10 @@ pub enum Content {
         /// key.
         recipient: String,
     },
-    /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
+    /// Replaces the cluster's list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// Validators have nothing to sign for this change. But like other changes without a key ceremony, it takes effect only once enough
-    /// nodes have sent a `Body::Signatures` message. So each node sends an empty one.
+    /// The list follows the same procedure as a fee change or an exit: it takes effect once a threshold of nodes have sent their partial
+    /// signatures (`Body::Signatures`). The validators have nothing to sign here, so each node sends an empty list of signatures.
     Builders(BuilderList),
     /// Adds validators, whose keys a key ceremony generates. Each entry gives a number of new validators, with their fee recipient and
     /// withdrawal address.
@@ -209,8 +210,8 @@ impl Content {
         if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
 
-    /// For `Content::ExitFiles`, in which the operators sign voluntary exits for one of them to keep unpublished, returns that operator's
-    /// encryption key. The partial exit signatures are encrypted to it. Returns `None` for any other change.
+    /// Returns the public encryption key of the operator who requested pre-signed exit files. The operators encrypt their partial exit
+    /// signatures to this key. Returns `None` unless the change is `Content::ExitFiles`.
     pub fn recipient(&self) -> Option<&str> {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
@@ -325,8 +326,12 @@ impl Content {
         Ok(Needed { operators, count: lock.definition.threshold as usize })
     }
 
-    /// Checks a change that sets fees or exits validators. The listed validators must be valid, and the other fields must be well formed.
-    /// `created` is the time of the suggestion, in Unix seconds.
+    /// Checks a suggested fee change or exit. `created` is the time of the suggestion, in Unix seconds.
+    ///
+    /// - The change must list 1 to `VALIDATORS` distinct validators, all from `lock`.
+    /// - A request for exit files needs a well-formed encryption key.
+    /// - A fee change needs 1 to `GROUPS` non-empty groups, none with the zero address as fee recipient. Its timestamp must be at most
+    ///   `CLOCK_TOLERANCE_S` after `created`.
     fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Rejection> {
         let validator_positions = self.validator_positions();
         check_validator_positions(&validator_positions, lock)?;

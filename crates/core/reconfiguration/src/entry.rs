@@ -22,8 +22,8 @@ pub enum State {
     Withdrawn,
     /// So many operators have declined the suggested cluster change that it can no longer get enough approvals.
     Declined,
-    /// The suggested cluster change can no longer get enough operators to carry it out, because some nodes failed to apply it. Also the
-    /// state of a change that the operators have abandoned.
+    /// The suggested cluster change cannot be completed. Either so many nodes have failed at their part that too few operators remain, or
+    /// the operators have abandoned the change.
     Failed,
     /// The suggested cluster change was not completed before its expiry time.
     Expired,
@@ -46,16 +46,20 @@ pub struct Entry {
     /// For a change that replaces the cluster lock: how many operators must send matching `Body::Changed` messages to prove that the new
     /// lock exists.
     pub(crate) reports_needed: usize,
-    /// Whether this node's operator approved the suggested cluster change on this machine. The operator's signed approval message is not
-    /// enough, because a node restored from a backup can get that message back from a peer.
+    /// Whether this node's operator approved the change on this machine. Only then may the node use its key shares for the change.
+    ///
+    /// A signed approval message does not set this flag, because nothing that arrives from a peer may unlock the key shares. So after a
+    /// restore from backup, the operator has to approve again.
     pub(crate) has_consent: bool,
     /// Whether this node has finished applying the suggested cluster change.
     pub(crate) is_finished: bool,
     /// Whether this node has found that this suggested cluster change can no longer take effect, because another change has replaced it.
     /// For example, a newer fee recipient or builder list may already be in effect.
     pub(crate) is_overtaken: bool,
-    /// Whether this node's operator has confirmed that the operators abandoned this suggested cluster change. It then counts as failed,
-    /// even if some operators report that its key ceremony produced a new cluster lock.
+    /// Whether this node's operator has declared this suggested cluster change abandoned before it took effect.
+    ///
+    /// The change then counts as failed, even if other nodes report that it produced a new cluster lock. An honest node may have sent such
+    /// a report just before the change was abandoned. Faulty nodes could add their own reports, and make the change look complete.
     pub(crate) is_void: bool,
 }
 
@@ -94,8 +98,10 @@ impl Entry {
         &self.needed.operators - &responded
     }
 
-    /// Whether this node's operator approved this cluster change locally. An approval message from the same operator does not count if it
-    /// only came back from a peer, as can happen after a restore from backup.
+    /// Whether this node's operator approved the change on this machine. Only then may the node use its key shares for the change.
+    ///
+    /// After a restore from backup this is false until the operator approves again, even if a peer sends back the operator's earlier
+    /// approval message.
     pub fn has_consent(&self) -> bool {
         self.has_consent
     }
@@ -170,10 +176,12 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns whether this entry's cluster change is proven to have produced a new cluster lock. That takes `Body::Changed` messages from
-    /// `reports_needed` operators, all with the same expiry for the old key shares.
+    /// Returns whether this change is proven to have produced a new cluster lock, and if so, when the old key shares expire.
     ///
-    /// - `None`: there is no such proof, or the operators have abandoned the change.
+    /// A node that has the new lock reports this in a `Body::Changed` message, along with the expiry. Up to f operators may lie, so a proof
+    /// takes f + 1 reports with the same expiry, or two in a cluster of three (`reports_needed`).
+    ///
+    /// - `None`: there is no proof, or the operators have abandoned the change.
     /// - `Some(None)`: proven, and the old key shares stay valid.
     /// - `Some(Some(epoch))`: proven, and the old key shares expire after `epoch`.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {

@@ -31,8 +31,11 @@ pub struct Query {
     /// uses. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The sender's block builder configuration. The receiver uses it to update its own builder list if it has missed a newer one, and to
-    /// detect that the two nodes are configured differently. `None` if the sender's release is too old to support builder lists.
+    /// The sender's builder configuration, which includes its copy of the cluster's builder list. `None` if the sender's release is too old
+    /// to support builder lists.
+    ///
+    /// The receiver adopts the list if it is newer than the receiver's own and enough peers report the same list. If the builders or their
+    /// settings still differ after that, the two nodes have a mismatch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builders: Option<BuilderReport>,
 }
@@ -101,11 +104,12 @@ impl Query {
         response
     }
 
-    /// Returns the suggested cluster changes to put in the response, most important first. Leaves out any that the querying node would
-    /// reject.
+    /// Returns the suggested cluster changes whose messages may go into the response, most important first. Leaves out changes that the
+    /// querying node would reject.
     ///
-    /// Changes that the querying node already knows come before new ones. Within each group, those with more approvals come first. A
-    /// response has a size limit, and this order keeps a faulty operator's unapproved changes from crowding out the others.
+    /// A response has a size limit, and a faulty operator could fill it with new suggestions that nobody approves. So changes that the
+    /// querying node already knows come first: it may still lack their approvals or signatures. Among the known changes, and then among the
+    /// new ones, those with more approvals come first.
     fn entries_by_priority<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Entry> {
         let is_new_to_requester = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();

@@ -20,8 +20,8 @@ pub enum Holder {
     /// An operator who has files with fully signed voluntary exits. The operator is identified by their node's public key, because their
     /// index in the cluster lock can change.
     Operator(NodePublicKey),
-    /// `phalanx exit sign` has written this node's partial signatures of voluntary exits to files. This node does not know who has those
-    /// files.
+    /// Whoever has the files to which `phalanx exit sign` wrote this node's partial signatures of voluntary exits. This node cannot know
+    /// who that is.
     File,
     /// The cluster's other nodes, to which this node has sent its partial signatures of voluntary exits.
     Cluster,
@@ -33,8 +33,8 @@ pub enum Holder {
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One stored entry of an [`ExitRecord`], which tracks who may be able to exit a validator. `holder` says where voluntary exit signatures
-/// went: to an operator, to the peers, or into exported files. `validators` lists the validators that those signatures are for.
+/// One stored entry of an [`ExitRecord`]: `holder` has received partial or complete signatures of voluntary exits for `validators`. Enough
+/// partial signatures combine into a valid exit, so the holder may be able to exit those validators.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -68,8 +68,8 @@ impl ExitRecord {
         ExitRecord([(holder, validators)].into())
     }
 
-    /// Adds every holder and validator in `other` to this record of who may hold partial or complete exit signatures. Returns whether
-    /// anything was new.
+    /// Adds the entries of `other` to this record, and returns whether any were new. An entry says that some party, such as an operator,
+    /// may hold exit signatures for a validator.
     pub fn merge(&mut self, other: &ExitRecord) -> bool {
         let mut has_grown = false;
         for (holder, validators) in &other.0 {
@@ -81,14 +81,14 @@ impl ExitRecord {
         has_grown
     }
 
-    /// Returns everyone who holds a signature of this validator's exit.
+    /// Returns the parties that may hold a partial or complete signature of this validator's voluntary exit. A party is an operator, the
+    /// cluster's other nodes, or whoever has the exported signature files.
     pub fn holders_of(&self, key: &GroupKey) -> Vec<Holder> {
         let holdings = self.0.iter().filter(|(_, validators)| validators.contains_key(key));
         holdings.map(|(holder, _)| *holder).collect()
     }
 
-    /// Returns the validators whose voluntary exit signatures went to `holder`, which stands for one operator, this node's peers, or
-    /// exported files.
+    /// Returns the validators for which `holder` may have partial or complete signatures of a voluntary exit.
     pub fn validators_of(&self, holder: Holder) -> BTreeSet<GroupKey> {
         self.0.get(&holder).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
@@ -124,13 +124,12 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who may now hold signatures of voluntary exits because of the suggested cluster change in `entry`:
+    /// Returns who may hold signatures of voluntary exits as a result of the suggested change in `entry`, or `None` if there is nobody to
+    /// record.
     ///
-    /// - The cluster, if the change publishes the exits and this node has sent its partial signatures.
-    /// - The operator who suggested the change, if it saves the exits as files and this node has sent its partial signatures.
-    /// - That same operator, if it is a peer and has enough signatures to complete the files without this node.
-    ///
-    /// Otherwise returns `None`.
+    /// - For an ordinary exit, this is the cluster's other nodes (`Holder::Cluster`), once this node has sent them its partial signatures.
+    /// - For a request for pre-signed exit files, this is the requesting operator, once this node has sent its partial signatures. A
+    ///   requesting peer is also returned if it can reach the threshold without this node.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);
@@ -159,8 +158,11 @@ impl Holder {
         Some(Holder::Operator(author.public_key))
     }
 
-    /// Returns a short label for where signatures of voluntary exits have gone: an operator's name, "a former operator", "file" or
-    /// "cluster". Used in messages and in lists of exits.
+    /// Returns a short label for this holder of exit signatures, for messages and lists of exits:
+    ///
+    /// - For an operator, the operator's name, or "a former operator" if `lock` no longer lists them.
+    /// - "file" for partial signatures that were exported to files.
+    /// - "cluster" for partial signatures that were sent to all peers.
     pub fn name(self, lock: &Lock) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {
@@ -172,8 +174,8 @@ impl Holder {
         }
     }
 
-    /// Returns a warning for the operator that this holder has voluntary exit signatures for `validator_count` validators, and how they
-    /// could be used to exit those validators.
+    /// Returns a warning to show to this node's operator. The warning says who has exit signatures for `validator_count` validators (an
+    /// operator, exported files or the other nodes), and how the signatures could be used.
     fn sentence(self, lock: &Lock, validator_count: usize) -> String {
         let validators = count(validator_count, "validator");
         match self {

@@ -41,12 +41,14 @@ impl InEffect {
         }
     }
 
-    /// Whether an operator's request to change fee recipients or gas limits is obsolete. `suggested` holds the validator registrations that
-    /// it would create. True in either of these cases:
+    /// Whether a suggested change of fee recipients or gas limits is obsolete. `suggested` holds the validator registrations that the
+    /// change would create. A suggested registration takes effect only if it is newer than the validator's current one.
     ///
-    /// - Every validator already has a newer registration.
-    /// - Some validator's current registration has a different fee recipient or gas limit, and is at least as new, so it would not be
-    ///   replaced. The change could otherwise be shown as done while that validator's fees go elsewhere.
+    /// The change is obsolete in either of these cases:
+    ///
+    /// - Every validator already has another registration that is at least as new, so the change would do nothing.
+    /// - Any validator has such a registration with a different fee recipient or gas limit. The change would be shown as done, although
+    ///   that validator keeps the other setting.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

@@ -41,18 +41,21 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The last epoch in which this node's key shares may sign, as proven by enough operators' signed reports of a resharing. `None` if
-    /// there is no such proof.
+    /// The last epoch in which this node's key shares may sign, as already sent to the slashing DB. Remembered so that the same epoch is
+    /// not sent twice.
     ///
-    /// The slashing DB has already been told to enforce this value. It is kept to avoid telling it again.
+    /// The epoch comes from the proof of a resharing: matching signed reports from at least f + 1 operators. `None` if there is no such
+    /// proof.
     sent_proven_expiry: Option<Epoch>,
-    /// The last epoch in which this node's old key shares may sign, as learned by recovering a newer cluster lock from a backup or a peer.
-    /// `None` if there was no such recovery.
+    /// The last epoch in which this node's old key shares may sign, according to a newer cluster lock that the node has recovered from a
+    /// backup or a peer. `None` if there is no such lock.
     ///
-    /// The slashing DB has already been told to enforce this value. It is kept to avoid telling it again.
+    /// The epoch has already been sent to the slashing DB, and is kept here so that it is not sent twice.
     sent_recovered_expiry: Option<Epoch>,
-    /// The epoch in which the node first saw a new cluster lock that adds validators. Before it schedules a restart to load that lock, the
-    /// node waits for its peers to finish the key ceremony. The timeout for that wait counts from this epoch.
+    /// The epoch in which this node first had a new cluster lock that adds validators.
+    ///
+    /// The node must restart to load the new lock. But slower peers may still need this node to finish their part of the key ceremony, so
+    /// the restart waits for them. The wait times out a fixed number of epochs after this one.
     next_lock_found_in: Option<Epoch>,
     /// The slot of this node's scheduled restart after validators were added, and how often it has been postponed. The restart loads the
     /// new cluster lock, the file that lists the validators. `None` if no such restart is scheduled.
@@ -72,11 +75,10 @@ pub struct Lifecycle {
     /// Whether the duty engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks because the cluster
     /// may have replaced this node's key shares.
     is_engine_stopped: bool,
-    /// The peers that may be switching to new key shares, as last sent to the duty engine with [`Action::PassDoubtedPeers`]. Kept to detect
-    /// changes.
+    /// The peers last sent to the duty engine with [`Action::PassDoubtedPeers`]. Remembered so that the set is sent only when it changes.
     ///
-    /// A node restored from a backup normally starts signing once enough peers attest with shares from its cluster lock. The duty engine
-    /// does not count these peers.
+    /// A node restored from a backup starts signing once it sees enough peers sign with the same set of key shares. These peers do not
+    /// count towards that, because they may be about to switch to new shares.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -89,14 +91,14 @@ struct Turn {
     postponements: usize,
     /// How many times the node has postponed its planned restart, so as not to be down during one of the cluster's block proposals.
     left_to_blocks: usize,
-    /// Whether this node has already asked its peers if they are able to sign, to check that its restart will not halt the cluster. Reset
-    /// whenever the restart moves to another slot.
+    /// Whether this node has already asked its peers, for the restart planned in `slot`, if they can keep signing without it. Postponing
+    /// the restart to a later slot resets this flag, so that the node asks again.
     has_requested: bool,
 }
 
 impl Lifecycle {
-    /// Creates the state of a process that has just started with the lock `present`. `is_restored` is true if the process starts from a
-    /// restored backup.
+    /// Creates the state machine for cluster changes when a node starts. `present` describes the cluster lock that the node runs with.
+    /// `is_restored` is true if the node starts from a restored backup.
     pub fn new(me: PeerIndex, present: OwnLock, spec: Spec, is_restored: bool) -> Lifecycle {
         Lifecycle {
             me,
@@ -253,11 +255,12 @@ impl Lifecycle {
         }
     }
 
-    /// Stops the signing of blocks and attestations while more than f peers use a set of key shares that this node has never had. At most f
-    /// peers are faulty, so the cluster may have replaced this node's shares.
+    /// Stops the signing of blocks and attestations while more than f peers announce a set of key shares that this node has never had. Only
+    /// f peers can be faulty, so an honest peer is among them. The cluster may therefore have replaced this node's shares.
     ///
-    /// Signing normally resumes as soon as f or fewer peers do so. But if the node has meanwhile received proof that its shares expire, it
-    /// first waits until the slashing DB enforces that expiry. Otherwise it could sign with expired shares.
+    /// Signing normally resumes once the count falls to f or fewer. But the operators' signed reports of a resharing may have arrived
+    /// meanwhile, giving the last epoch in which this node's shares may sign. Signing then stays stopped until the slashing DB enforces
+    /// that epoch, so that expired shares cannot sign.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.proofs.last_epoch().is_some();
@@ -271,11 +274,14 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore from backup, tells the duty engine which peers' attestations to ignore (*doubt*) when it checks that the restored
-    /// key shares are still in use.
+    /// Tells the duty engine which peers not to count when it decides whether this node may start signing after a restore from backup.
     ///
-    /// A peer is doubted if it reports that a resharing has set a last epoch for its shares, or has not reported its cluster lock. This
-    /// node could otherwise keep signing past that epoch. So no peer is doubted if this node's slashing DB already enforces a last epoch.
+    /// A restored node normally starts once it sees a threshold of peers sign attestations with the same set of key shares. But a resharing
+    /// may have set an expiry epoch for those shares, which the restored slashing DB does not know. The peers would stop at that epoch, and
+    /// this node would carry on.
+    ///
+    /// So a peer is not counted if it reports an expiry, or has sent no report yet. If this node's slashing DB already enforces an expiry,
+    /// all peers count.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -360,13 +366,14 @@ impl Lifecycle {
         }
     }
 
-    /// Prepares the switch to new key shares, which take over after `last_epoch`.
+    /// Records that the node is waiting for new key shares to take over after `last_epoch`, and carries its pending voluntary exits over to
+    /// those shares.
     ///
-    /// This node may have signed voluntary exits that still await other operators' partial signatures. To keep them pending, it signs them
-    /// again with the new shares.
+    /// A pending exit is one that this node has signed, but that still awaits other operators' partial signatures. To carry the exit over,
+    /// the node signs it again with the new shares.
     ///
-    /// If the new cluster lock has a lower threshold, these exits are dropped at the switch. Signing them again would let fewer operators
-    /// complete an exit than this operator agreed to.
+    /// There is one exception. If the new cluster lock has a lower threshold, fewer operators could complete the exit than this operator
+    /// agreed to. The pending exits are then dropped at the switch.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -383,8 +390,10 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the validator duties in the final slot of `last_epoch` are over. If not, schedules the next call of
-    /// `Lifecycle::step` for when they are, by setting `step.wake`.
+    /// Returns whether the old key shares have finished their last duties. `last_epoch` is the last epoch in which those shares may sign,
+    /// so the last duties are in its final slot.
+    ///
+    /// If the duties are not over yet, sets `step.wake` so that `Lifecycle::step` runs again when they end.
     fn poll_last_duties(&self, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) -> bool {
         let last_slot = Slot(self.first_slot_after(last_epoch).0.saturating_sub(1));
         let duties_done_ns = self.spec.quiet_moment_ns(last_slot);
@@ -419,10 +428,13 @@ impl Lifecycle {
         is_due
     }
 
-    /// Restarts the node if it has to turn its sandbox off or back on. The sandbox keeps the networking code from reading the key shares.
-    /// It must be off for a key ceremony, or to recover newer shares after a restore from backup.
+    /// Restarts the node if it has to turn its sandbox off or back on.
     ///
-    /// The nodes restart in different slots, so that the others keep signing. A node postpones its restart while too few peers can sign.
+    /// The sandbox keeps the networking code from reading the key shares. It must be off during a key ceremony. It must also be off while a
+    /// node restored from an outdated backup fetches its current shares from peers.
+    ///
+    /// So that the cluster keeps signing, this node waits for a slot in which no peer is due to restart. It postpones the restart if too
+    /// few peers can sign.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
         if !facts.disk.needs_restart {
             self.restart = None;
@@ -453,12 +465,14 @@ impl Lifecycle {
     /// `turn.slot` is this node's turn. Until that slot's duties are done, returns false and sets `step.wake` to the time of the next
     /// check.
     ///
-    /// Two things can postpone the turn, each a limited number of times:
+    /// Two things can postpone the turn:
     ///
-    /// - The cluster cannot sign without this node. The turn moves to `later_slot`, this node's slot in the next round of restarts (at most
-    ///   `MAX_POSTPONEMENTS` times).
-    /// - The restart would collide with a block proposal. The turn moves to `next_try`, the next slot in which this node may restart (at
-    ///   most `MAX_TURNS_LEFT_TO_BLOCKS` times).
+    /// - The cluster cannot sign without this node. The turn moves to `later_slot`, after every other node has had a turn. This happens at
+    ///   most `MAX_POSTPONEMENTS` times.
+    /// - The restart would collide with a block proposal. The turn moves to `next_try`, which can be as soon as the next slot. This happens
+    ///   at most `MAX_TURNS_LEFT_TO_BLOCKS` times.
+    ///
+    /// Once a limit is reached, the node restarts despite that problem.
     fn poll_turn(
         &self,
         turn: &mut Turn,

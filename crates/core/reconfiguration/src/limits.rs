@@ -12,16 +12,18 @@ pub const CLOCK_TOLERANCE_S: u64 = 60;
 /// How many seconds an operator's suggested cluster change is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The maximum number of cluster changes suggested by one operator that a node keeps.
+/// The maximum number of suggested cluster changes that a node keeps from one operator. The node rejects further suggestions from that
+/// operator.
 ///
-/// A change that is no longer pending, for example because it was completed or declined, still counts until a day after it expires. The
-/// node cannot drop it before it expires, because someone could then replay it.
+/// Completed and declined changes count too. The node must remember a change until its expiry time, or someone could replay it. The node
+/// then keeps the change for one more day, so that operators can see the outcome.
 pub const PER_AUTHOR: usize = 32;
 
 /// The maximum number of validators in one operator's request to exit validators, or to change their fee recipient or gas limit.
 pub const VALIDATORS: usize = 10_000;
 
-/// The maximum number of (fee recipient, gas limit) pairs that one cluster change may set.
+/// The maximum number of fee groups in one cluster change. A fee group is a list of validators that get the same fee recipient and gas
+/// limit.
 pub const GROUPS: usize = 1_000;
 
 /// The maximum number of validators that one suggested cluster change may add.
@@ -40,7 +42,10 @@ pub const ADDRESS_CHARACTERS: usize = 200;
 /// to this key, so that only that operator can combine them.
 pub const RECIPIENT_CHARACTERS: usize = 2_048;
 
-/// The maximum size of one signed message, in bytes. The signatures of [`VALIDATORS`] validators take about half of this.
+/// The maximum size in bytes of one signed message about a cluster change.
+///
+/// Such a message can carry one partial signature for each validator in the change, up to the limit of [`VALIDATORS`]. That many signatures
+/// take about half of this size.
 pub const MESSAGE_BYTES: usize = 4 << 20;
 
 /// The maximum number of signed messages about cluster changes, such as approvals, in one response to a peer that asks for those it is

@@ -42,7 +42,7 @@ pub struct Suggestion {
     pub created: u64,
     /// When this suggested cluster change expires, in Unix seconds. No node acts on it from then on.
     pub expires: u64,
-    /// The suggested change.
+    /// What to change in the cluster, such as which validators to exit or which fee recipients to set.
     pub content: Content,
 }
 

@@ -21,17 +21,19 @@ pub struct Markers {
     /// Whether the marker file `after-charon` exists. It means that Charon, Obol's distributed validator client, has run in this directory,
     /// so the slashing DB may lack what Charon signed.
     pub is_after_charon: bool,
-    /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
+    /// Whether the data directory has the file `keys-watched`, which exists while a doppelganger check is under way.
     pub are_keys_watched: bool,
-    /// Whether a key ceremony to change the cluster has begun. If so, the change's ID is stored in the directory that will receive the new
-    /// cluster lock.
+    /// Whether a key ceremony to change the cluster has begun. The sign on disk is a file with the change's ID, in the directory
+    /// `.phalanx.next`.
     pub has_begun_change: bool,
     /// Whether a key ceremony has written a new cluster lock to replace the current one. An existing output directory is not enough,
     /// because it is created when the ceremony starts.
     pub has_next_lock: bool,
-    /// Whether the marker file `recovered` exists for the pending cluster lock, which is due to replace the current one. It means that the
-    /// pending lock and its key shares did not come from a key ceremony on this machine. They were recovered from a backup, or from an
-    /// encrypted copy that a peer stored for this node.
+    /// Whether the next cluster lock and its key shares were recovered, rather than made by a key ceremony on this machine. The sign on
+    /// disk is the file `recovered`, in the directory `.phalanx.next`.
+    ///
+    /// They can be recovered from an encrypted copy that a peer stored for this node. They can also come from a backup made after the
+    /// ceremony, but before the node switched to the new lock.
     pub is_recovered: bool,
     /// Whether the node has begun to replace its cluster lock with the pending one, as shown by the marker file `switching`.
     pub is_switching: bool,
@@ -43,10 +45,11 @@ pub struct Markers {
 pub struct NodeState {
     /// Whether the slashing DB may lack past signatures, and why: it was restored from a backup, or this node took over from a Charon node.
     pub history: History,
-    /// Why a doppelganger check is under way, or `None` if none is.
+    /// Why a doppelganger check is under way, or `None` if no check is. There are two possible reasons:
     ///
-    /// After a restore from backup this is [`Wait::RestoredShares`]: the cluster may have replaced the restored key shares, and be signing
-    /// with newer ones. Otherwise it is [`Wait::OtherClient`]: another validator client may still be signing.
+    /// - [`Wait::RestoredShares`], after a restore from backup. The cluster may have replaced the restored key shares, and be attesting
+    ///   with newer ones.
+    /// - [`Wait::OtherClient`], for any other check. Another validator client may still be signing with the full validator keys.
     pub wait: Option<Wait>,
     /// How far this node has got with a change that replaces the cluster lock, such as adding validators or replacing an operator.
     pub phase: Phase,
@@ -64,8 +67,10 @@ pub enum History {
     /// This data directory was previously used by Charon, Obol's distributed validator client. What Charon signed may be missing from the
     /// slashing DB.
     AfterCharon,
-    /// The slashing DB comes from a backup, so it lacks everything signed since. If the key shares were replaced after the backup, the DB
-    /// also does not know the epoch after which the old shares must stop signing.
+    /// The slashing DB comes from a backup, so it lacks everything signed since.
+    ///
+    /// The DB may also lack an expiry for the restored key shares. A resharing writes into the DB the last epoch in which the replaced
+    /// shares may sign, and an earlier backup misses that record.
     ///
     /// If the node was both restored and migrated from Obol's Charon client, this variant takes precedence over [`History::AfterCharon`].
     Restored,
@@ -103,17 +108,21 @@ pub enum Phase {
 pub enum Watch {
     /// The operator has chosen to skip the doppelganger check. Any unfinished check is abandoned, so it does not resume at a later start.
     Skipped,
-    /// No doppelganger check is needed, because only the cluster itself has signed with the validators' keys.
+    /// The node skips the doppelganger check, because this is its first start with new key shares from a resharing. Only the cluster itself
+    /// has been signing for the validators. Its old shares were attesting until just now, and the check would mistake those attestations
+    /// for a doppelganger's.
     Needless,
     /// A doppelganger check was still unfinished when the node last stopped, so it goes on after this start.
     GoesOn,
-    /// A doppelganger check begins if this is the node's first start, and its key shares were made by splitting existing validator keys.
-    /// Another validator client could still be signing with those full keys.
+    /// The caller has to decide. It must begin a doppelganger check if this is the node's first start and the key shares were made by
+    /// splitting existing validator keys. Another validator client could still be signing with those full keys.
     IfKeysWereSplit,
 }
 
-/// Describes the key shares from a resharing that the node has not started using. They have signed nothing, so the slashing DB cannot be
-/// missing any of their signatures.
+/// Records that the node has new key shares from a resharing, and has not used them yet.
+///
+/// These shares have signed nothing, so the slashing DB cannot be missing any of their signatures. The node can therefore start signing on
+/// time, without first asking its peers whether the DB is outdated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnusedShares {
     /// The first epoch in which the key shares may sign.
@@ -132,14 +141,11 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the slashing DB can be trusted without first asking the peers whether it is outdated. Skipping that
-    /// check is safe because these new key shares have signed nothing yet.
+    /// Decides whether a node that starts at `now` with these unused key shares may skip asking its peers whether its slashing DB is
+    /// outdated. Skipping is safe because the shares have signed nothing yet. It lets the node sign in the shares' first slot.
     ///
-    /// The purpose is to sign in the first slot in which the shares are valid:
-    ///
-    /// - Before that slot, this returns `now`.
-    /// - During that slot, it returns a time just before the slot, so that the slot's duties are still allowed.
-    /// - After that slot, it returns `None`, and the check runs as usual.
+    /// Returns `None` once that slot is over, because another process may have used the shares in the meantime. Otherwise the node may skip
+    /// the check, and may sign for duties after the returned time. That time is `now`, or just before the first slot if the slot has begun.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -183,8 +189,8 @@ impl NodeState {
         NodeState { history, wait, phase, left: markers.left, unused: markers.unused }
     }
 
-    /// Whether the node was restored from a backup and has yet to pass both checks that follow. One is the doppelganger check. The other
-    /// asks the peers whether the slashing DB is missing signatures.
+    /// Whether the node was restored from a backup and is still being checked. This stays true until the node has passed two checks: the
+    /// doppelganger check, and asking its peers whether the slashing DB is missing signatures.
     pub fn is_restored(self) -> bool {
         self.history == History::Restored
     }
@@ -195,8 +201,10 @@ impl NodeState {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether the data directory records that the operator has left a cluster, which may not be the current one. If false,
-    /// [`has_left`](NodeState::has_left) is false too, so the caller need not load the cluster lock to get its hash.
+    /// Whether the data directory records that the operator has left any cluster, not necessarily the current one.
+    ///
+    /// This is a cheap first test. [`has_left`](NodeState::has_left) gives the exact answer, but needs the current cluster lock's hash, so
+    /// the caller has to load the lock.
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
@@ -222,9 +230,15 @@ impl NodeState {
         self.history == History::Own
     }
 
-    /// Decides whether a starting node runs the doppelganger check, which watches the chain for another signer.
+    /// Decides whether a starting node runs the doppelganger check, which watches the chain for another signer. The first rule that applies
+    /// wins:
     ///
-    /// `epochs` is the configured length of the check. `has_new_shares` is true at the first start with new key shares.
+    /// - `Skipped` if `epochs`, the configured length of the check, is 0.
+    /// - `GoesOn` if a check is already pending, for example from an earlier start, a restore or an imported signing history.
+    /// - `Needless` at the first start after a resharing (`has_new_shares`). The check would mistake the old shares' attestations for a
+    ///   doppelganger's.
+    /// - Otherwise `IfKeysWereSplit`, which leaves the decision to the caller. A first start needs the check if the keys were split from
+    ///   existing keystores, or if the signing history to import ends before the current epoch.
     pub fn watch(self, epochs: u64, has_new_shares: bool) -> Watch {
         if epochs == 0 {
             return Watch::Skipped;

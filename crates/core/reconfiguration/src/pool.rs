@@ -41,8 +41,10 @@ pub struct SuggestionPool {
     entries: BTreeMap<Id, Entry>,
     /// The ID of the suggested cluster change for which this node has begun a key ceremony.
     ceremony: Option<Id>,
-    /// The IDs of the suggested cluster changes that the operators have abandoned. These count as failed, even if some operators report
-    /// them as completed. A node may have finished the key ceremony and sent its report before the change was abandoned.
+    /// The IDs of the suggested cluster changes that the operators abandoned before they took effect.
+    ///
+    /// Such a change counts as failed, even if other nodes report that it produced a new cluster lock. An honest node may have sent such a
+    /// report just before the change was abandoned. Faulty nodes could add their own reports, and make the change look complete.
     void: BTreeSet<Id>,
 }
 
@@ -100,10 +102,11 @@ impl SuggestionPool {
         entries
     }
 
-    /// Returns the messages in which operators report that a cluster change has produced a new cluster lock (`Kind::Changed`).
+    /// Returns the messages in which operators report that a cluster change has produced a new cluster lock (`Kind::Changed`). The messages
+    /// are grouped by change, and the change with the most reports comes last.
     ///
-    /// The messages about the change with the most reports come last. The order matters because the consumer, [`ReplacementProofs`], lets
-    /// an operator's later message overwrite an earlier one.
+    /// The order matters to [`ReplacementProofs`]. If one operator has reported two changes of the same kind, it keeps only the report that
+    /// comes later in the list. This order favours the change that is most likely to have enough reports for a proof.
     pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -145,14 +148,17 @@ impl SuggestionPool {
         self.entries().into_iter().rfind(is_repeated)
     }
 
-    /// Whether the suggested cluster change in `entry` still stands, so that there is no need to suggest it again:
+    /// Whether an operator who suggests the cluster change in `entry` a second time should be pointed to `entry`, instead of creating a new
+    /// suggestion.
     ///
-    /// - A completed change stands if it produced a new cluster lock.
-    /// - A pending change that this node has not signed stands unless this operator has declined it.
-    /// - A pending change that this node has signed stands unless any operator has declined it or reported a failure. But it never stands
-    ///   if it publishes voluntary exits, which this operator may have deleted since and need to sign again.
+    /// True for a pending change that this operator has not declined, and for a completed change that produced a new cluster lock. Other
+    /// completed changes, such as a fee change, may have been undone since.
     ///
-    /// No other change stands.
+    /// Once this node has sent its partial signatures, the operator can no longer decline a stuck change to start over. So a pending change
+    /// then also gives false in these cases:
+    ///
+    /// - Any operator has declined the change or reported a failure.
+    /// - The change is an exit. The operator may have discarded the signed exit with `phalanx exit drop`, and need to sign it again.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -304,7 +310,8 @@ impl SuggestionPool {
     /// Records that the operator approved the suggested cluster change `id` on this machine, as shown by a consent file on disk. Only then
     /// will the node use its key shares for that change.
     ///
-    /// The operator's signed approval message is not enough, because a node restored from a backup can get that message back from a peer.
+    /// A signed approval message cannot replace the file, because nothing that arrives from a peer may unlock the key shares. So after a
+    /// restore from backup, the operator has to approve again.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
@@ -366,12 +373,15 @@ impl SuggestionPool {
         self.sign_and_add(Body::Signatures { id, signatures }, now)
     }
 
-    /// Marks the cluster change `id` as finished, and signs a report that this node has the resulting cluster lock. If the change replaces
-    /// the key shares, `last_epoch` is the last epoch in which the old ones may sign.
+    /// Records that the key ceremony for the cluster change `id` has given this node a new cluster lock. Marks the change as finished, and
+    /// returns a signed report to send to the peers.
+    ///
+    /// If the change replaces the key shares, `last_epoch` is the last epoch in which the old ones may sign.
     ///
     /// # Errors
     ///
-    /// No change has this ID, or the change needs no key ceremony.
+    /// No change has this ID, or the change has too few approvals. Also fails for a change without a key ceremony, such as a fee change,
+    /// because there is no new lock to report.
     pub fn report_change(
         &mut self,
         id: Id,
@@ -458,8 +468,10 @@ impl SuggestionPool {
         self.entries.extract_if(.., is_over).map(|(id, _)| id).collect()
     }
 
-    /// Whether this node may use its key shares for the suggestion. The suggestion must currently have enough approvals. This node's
-    /// operator must also have approved it on this machine.
+    /// Whether this node may carry out the suggested cluster change, by releasing its partial signatures or starting a key ceremony.
+    ///
+    /// The change must currently have enough approvals, including one from this node's operator. The operator must have given that approval
+    /// on this machine. An approval that a restored node got back from a peer is not enough.
     fn may_act(&self, entry: &Entry, now: u64) -> bool {
         entry.state(now) == State::Agreed && entry.has_consent && entry.approved().contains(&self.me)
     }

@@ -53,17 +53,17 @@ pub type SharesTag = [u8; 8];
 pub struct ReplacementProofs {
     key: NodeKey,
     node: NodePublicKey,
-    /// The cluster locks that this node has run, from the current one to the oldest. Each comes with any signed reports from its operators
-    /// that a newer lock has replaced it.
+    /// This node's current cluster lock, followed by its earlier locks from newest to oldest. Each lock is paired with the signed reports
+    /// that say the lock was replaced, if any.
     locks: Vec<(LockSummary, Reports)>,
-    /// The IDs of the cluster changes that this node's operator has confirmed as abandoned. Any report that such a change produced a new
-    /// cluster lock is ignored.
+    /// The IDs of the cluster changes that this node's operator has declared abandoned. Reports that such a change produced a new cluster
+    /// lock are ignored.
     ///
-    /// Nodes treat a change as completed once enough operators report it. An honest node may have sent its report before the change was
-    /// abandoned, and faulty operators could otherwise add theirs to reach that number.
+    /// An honest node may have finished the key ceremony and sent its report just before the change was abandoned. If that report still
+    /// counted, f faulty operators could add their own. The f + 1 reports would then prove a change that never took effect.
     void: BTreeSet<Id>,
-    /// The signed messages that requested removing or replacing operators, keyed by the change's ID. They tell this node whether its own
-    /// operator was removed. One is stored only once there is proof that the change took place.
+    /// The signed suggestions to remove or replace operators, keyed by the change's ID. They tell this node whether its own operator was
+    /// removed. A suggestion is stored only after the change is proven to have taken place.
     removals: BTreeMap<Id, SignedMessage>,
 }
 
@@ -73,15 +73,17 @@ pub struct ReplacementProofs {
 pub struct Evidence {
     /// Operators' signed `Body::Changed` messages, each stating that a cluster change has replaced a cluster lock with a newer one.
     pub reports: Vec<SignedMessage>,
-    /// Shows which operators were removed when a cluster lock was replaced. Holds the signed message that suggested each removal.
+    /// The signed messages in which operators proposed the reported changes, for those changes that removed an operator. The recipient
+    /// needs them to tell whether its own operator was removed.
     ///
-    /// An operator's report of the replacement (in the `reports` field) contains that message's hash, so the sender cannot substitute
-    /// another one.
+    /// A message in `reports` does not describe its change, but only gives the hash of the proposal. That hash stops the sender from
+    /// substituting a different proposal.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<SignedMessage>,
 }
 
-/// The on-disk form of a cluster lock's summary, with any signed reports from operators that a newer lock has replaced it.
+/// One entry in the file of replacement proofs. It identifies a cluster lock by its hashes and node keys, and holds any signed reports that
+/// the lock was replaced.
 #[derive(Serialize, Deserialize)]
 struct StoredLock {
     lock: LockSummary,
@@ -92,20 +94,23 @@ struct StoredLock {
     /// in the first entry. Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
-    /// The signed messages that suggested removing operators, over the cluster's whole history.
+    /// The signed proposals of completed changes that removed or replaced operators. They tell the node whether its own operator was
+    /// removed.
     ///
-    /// The file on disk is a list with one `StoredLock` per cluster lock. All of these messages are stored in the first entry, so the field
-    /// is empty in the others. Release 0.4.0 ignores the field.
+    /// The list is not tied to one lock, so it is stored only once: in the file's first `StoredLock`, which is for the current lock.
+    /// Release 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<SignedMessage>,
 }
 
 impl ReplacementProofs {
-    /// Loads the JSON that [`ReplacementProofs::to_json`] has written: the cluster locks that this node has used, and the operators' signed
-    /// reports that each was replaced. `present` is the node's current cluster lock, and `key` is its identity key.
+    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. The JSON lists the cluster locks that this node has run, each with
+    /// any signed reports from operators that the lock was replaced.
     ///
-    /// Damaged data is skipped. Peers can resend a lost report, but if the lock itself is lost, the node can no longer verify reports about
-    /// it.
+    /// `present` is the node's current lock. `key` is the node's identity key, for signing its own reports.
+    ///
+    /// An invalid report is skipped, and peers can resend it. JSON that does not parse counts as empty. The node then forgets its earlier
+    /// locks, and can no longer verify reports about them.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -148,24 +153,25 @@ impl ReplacementProofs {
         Ok(())
     }
 
-    /// Adds an operator's signed report that a cluster lock was replaced, or ignores it if it is invalid. Adding reports one at a time
-    /// keeps an invalid one from discarding the rest.
+    /// Verifies and stores one operator's signed report that a cluster lock was replaced. An invalid report is ignored.
+    ///
+    /// `take` rejects a whole list if one report is invalid. Call this for each report instead, to keep the valid ones.
     fn add_report_if_valid(&mut self, report: &SignedMessage) {
         let _ = self.take(std::slice::from_ref(report));
     }
 
-    /// Makes `present` the node's current cluster lock. Earlier locks are kept, along with the operators' signed reports that newer locks
-    /// replaced them.
+    /// Notes in this record that the node now runs with the cluster lock `present`. The record keeps the node's earlier locks, each with
+    /// the operators' signed reports that it was replaced.
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
     }
 
-    /// Records that the operators have abandoned the cluster change `id`. Drops their signed reports that it replaced a cluster lock, and
-    /// ignores any that arrive later.
+    /// Marks the cluster change `id` as abandoned. Deletes all reports that this change replaced a cluster lock, and ignores such reports
+    /// from now on.
     ///
-    /// Honest operators may have sent such reports before the change was abandoned. If those still counted, a faulty operator could add the
-    /// last one needed to prove a change that never took effect.
+    /// An operator signs its report after the key ceremony, and the change may still be abandoned later. If the honest operators' reports
+    /// were kept, faulty operators could add their own. Together, the reports could then prove a change that never took effect.
     pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -248,11 +254,14 @@ impl ReplacementProofs {
         previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs and stores this node's report that the cluster change `replacement` has replaced the current cluster lock. Returns whether any
-    /// report is new.
+    /// Signs and stores this node's report that the change `replacement` has produced a successor to the current cluster lock. Call this
+    /// before the node switches to the new lock. Such reports prove to a peer that missed the change that its lock is outdated.
     ///
-    /// If the change replaced the key shares, also signs a report for each older lock that used those same shares. A peer may still run
-    /// such a lock, and can only verify a report about its own lock.
+    /// Adding validators makes a new lock but keeps the key shares, so several locks can have the same shares. If `replacement` replaces
+    /// the shares, this signs a report for each of those locks. A peer may still run any of them, and can only verify a report about its
+    /// own lock.
+    ///
+    /// Returns whether at least one new report was stored.
     pub fn report(&mut self, replacement: Replacement) -> bool {
         let is_change_abandoned = self.void.contains(&replacement.id);
         if is_change_abandoned {
@@ -282,14 +291,17 @@ impl ReplacementProofs {
         Ok(self.merge_reports(verified))
     }
 
-    /// Verifies the operators' signatures on `reports`, each of which states that a cluster lock was replaced. Groups them by that lock's
-    /// index in `self.locks`.
+    /// Verifies `reports`, and returns them grouped by the cluster lock that they are about. Each report is an operator's signed statement
+    /// that a lock was replaced. The map's keys are indices into `self.locks`.
     ///
-    /// Skips a report in any of these cases:
+    /// A report is skipped in any of these cases:
     ///
     /// - This node does not know the lock.
-    /// - The operators have abandoned the reported cluster change.
-    /// - It says that the old key shares may sign beyond `LATEST_EPOCH`, which no real chain reaches.
+    /// - The operators have abandoned the reported change.
+    /// - The report gives a last signing epoch for the old key shares that is above `LATEST_EPOCH`. No real chain gets that far.
+    ///
+    /// # Errors
+    /// `Rejection::Forged` if a message is not a report, or is not signed by its operator.
     fn verify_reports(&self, reports: &[SignedMessage]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
@@ -338,9 +350,11 @@ impl ReplacementProofs {
         is_new
     }
 
-    /// Stores `message`, a signed request to remove or replace operators, so that this node can tell whether its own operator was removed.
-    /// Does so only if `self` already holds enough signed reports from operators to prove that the request was carried out. Returns whether
-    /// the message was newly stored.
+    /// Stores `message`, a signed request to remove or replace operators. The request tells this node whether its own operator was removed.
+    /// Returns whether the message was newly stored.
+    ///
+    /// The message is ignored unless the change is already proven. That takes matching signed statements from f + 1 operators that the
+    /// change was carried out, or from two operators in a cluster of three.
     pub fn add_removal(&mut self, message: &SignedMessage) -> bool {
         let Body::Suggestion(suggestion) = &message.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -383,8 +397,10 @@ impl ReplacementProofs {
         Ok(is_new)
     }
 
-    /// Returns the operators' signed reports that newer cluster locks replaced those whose hashes are in `requested`. If operators were
-    /// removed in the process, also returns the signed request that names them.
+    /// Returns this node's evidence that the cluster locks in `requested`, given by hash, have been replaced.
+    ///
+    /// The evidence consists of the operators' signed reports of each replacement. If a replacement removed operators, the evidence also
+    /// has the signed message that proposed the removal.
     pub fn evidence(&self, requested: &[Root]) -> Evidence {
         let reports = self.reports(requested);
         let reported: BTreeSet<Id> = reports.iter().map(SignedMessage::id).collect();
@@ -404,18 +420,21 @@ impl ReplacementProofs {
         Some(self.evidence(&proven))
     }
 
-    /// Returns this node's cluster locks whose key shares were replaced by new ones, as proven by matching signed reports from enough
-    /// operators.
+    /// Returns this node's current and past cluster locks whose key shares are proven to have been replaced.
+    ///
+    /// A proof takes f + 1 operators who have signed the same report, where f is the number of faulty nodes tolerated. In a cluster of
+    /// three nodes, it takes two operators.
     fn locks_with_replaced_shares(&self) -> impl Iterator<Item = &LockSummary> {
         let replaced =
             self.locks.iter().filter(|(lock, reports)| reports.proven(lock) == Proven::SharesReplaced);
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes that are in an earlier cluster lock but not in the current one. They may not know yet that they were removed.
+    /// Returns the nodes that were removed from the cluster in the last `VISIT_EPOCHS` epochs (30 days on mainnet). These nodes may not
+    /// know yet that they were removed.
     ///
-    /// An earlier lock counts only if its key shares are proven to have been replaced, and only until `VISIT_EPOCHS` (30 days on mainnet)
-    /// after their last valid epoch.
+    /// The period starts at the last epoch in which the old key shares could sign. A removal counts only once enough operators have signed
+    /// matching reports of that epoch.
     pub fn recently_removed_nodes(&self, now: Epoch) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
         let mut removed = BTreeSet::new();
@@ -444,8 +463,10 @@ impl ReplacementProofs {
 
     /// Returns the hashes of the cluster locks about which to ask peers, "Has this lock been replaced?"
     ///
-    /// These are the node's current and earlier locks. A lock is left out once its key shares are proven to be replaced, with one
-    /// exception: the current lock stays until the node knows whether the change removed its operator.
+    /// These are the node's current and earlier locks, except those whose key shares are already proven to be replaced.
+    ///
+    /// A peer's response can also name the operators that a replacement removed. So the current lock stays in the list, even with such a
+    /// proof, until this node knows whether its own operator was removed.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -455,9 +476,10 @@ impl ReplacementProofs {
         locks
     }
 
-    /// Whether there is proof that the current cluster lock was replaced, but this node cannot tell whether its own operator was removed.
-    /// That happens if it has neither taken part in replacing the key shares nor received the signed request that names the removed
-    /// operators.
+    /// Whether this node's operator may have been removed from the cluster without this node knowing.
+    ///
+    /// True if the current cluster lock is proven to be replaced, and this node has not learned who was removed. A node learns that by
+    /// taking part in the resharing, or by receiving the signed removal request.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has reported that the key shares were replaced, it took part in the ceremony. So it knows which operators were
@@ -476,8 +498,8 @@ impl ReplacementProofs {
         !knows_who_was_removed
     }
 
-    /// Returns the operators' signed `Body::Changed` messages for the cluster locks whose hashes are in `requested`, as many as fit in one
-    /// response. Each states that a newer lock has replaced one of them.
+    /// Returns the operators' signed reports about the cluster locks in `requested`, given by hash. A report is a `Body::Changed` message,
+    /// which states that one lock was replaced. The list is cut off to fit in one response.
     pub fn reports(&self, requested: &[Root]) -> Vec<SignedMessage> {
         let find_lock = |hash: &Root| self.locks.iter().find(|(lock, _)| lock.hash == *hash);
         let known_locks = requested.iter().take(MAX_LOCKS_PER_QUERY).filter_map(find_lock);

@@ -24,10 +24,10 @@ pub const MAX_BYTES: usize = 2_000_000;
 /// private key, so even an old backup can recover the new shares.
 const MOST_KEYS: usize = 16;
 
-/// Identifies a cluster lock, with the data needed to tell whether it is newer than another lock of the same cluster.
+/// Identifies a cluster lock, and gives its place in the cluster's sequence of locks.
 ///
-/// Every new lock either replaces the key shares or adds validators. So the newer lock is the one whose shares start signing later (a
-/// higher `last_old_epoch`). If that is equal, it is the one with more validators.
+/// Every new lock either replaces the key shares or adds validators. So of two locks, the newer one is the lock whose key shares started
+/// signing later. If both started in the same epoch, the newer lock is the one with more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     /// The hash of the cluster lock. A *generation* is one lock in a cluster's history, since each change of its operators, key shares or
@@ -59,12 +59,15 @@ impl Generation {
         }
     }
 
-    /// Whether the cluster lock that `self` identifies may replace the node's current lock, `present`. If a resharing is proven to have
-    /// replaced the current key shares, `present_expiry` is the last epoch in which they may sign.
+    /// Whether a node that runs the cluster lock `present` may move to the lock `self`.
     ///
-    /// - If both locks have the same key shares, `self` must have more validators, and those shares must have no expiry.
-    /// - If the shares differ, `self` must have at least as many validators. Its shares must start signing later than the current ones did,
-    ///   and after any `present_expiry`.
+    /// The node may already have proof that the cluster has moved on to new key shares. In that case, `present_expiry` is the last epoch in
+    /// which the shares of `present` may sign.
+    ///
+    /// - If both locks have the same shares, `self` is newer only if it adds validators. `present_expiry` must also be `None`, because
+    ///   otherwise `self` is outdated too.
+    /// - If the shares differ, the shares of `self` must start signing later than those of `present` did, and after `present_expiry`.
+    ///   `self` must not have fewer validators.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -79,16 +82,18 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// After a restore from backup, chooses the newest usable copy of this node's key shares from those that one peer stores.
+    /// Chooses which encrypted copy of its key shares a restored node should fetch from a peer. `self` describes the backup's cluster lock,
+    /// and `offered` describes the peer's copies.
     ///
-    /// - `self` identifies the cluster lock in the backup.
-    /// - `offered` holds the headers of the peer's encrypted copies (share bundles).
-    /// - `proofs` holds the operators' signed reports of whether a newer cluster lock has replaced the backup's.
+    /// Returns the newest of the copies that are newer than the backup, as decided by `Generation::replaces`.
     ///
-    /// Returns `None` if the backup appears to be up to date: the peer has no newer copy, and no replacement is proven.
+    /// A newer copy does not prove that the backup is outdated. The copy may come from an abandoned key ceremony, while the cluster still
+    /// signs with the backup's shares. So a copy is chosen only if `proofs` shows that the backup's lock was replaced.
+    ///
+    /// Returns `None` if there is neither a newer copy nor such a proof.
     ///
     /// # Errors
-    /// The reason why this peer's copies cannot be used.
+    /// The peer has a newer copy but there is no proof, or there is a proof but the peer has no newer copy.
     pub fn choose(
         &self,
         offered: &[Label],
@@ -127,15 +132,16 @@ pub struct RecoveryKey {
 
 /// The public encryption keys of a node's backups, oldest first. Each backup holds the matching private key.
 ///
-/// The node encrypts its new key shares to these keys, and its peers store the result. So an older backup can still recover those shares.
+/// A backup made before a resharing lacks the new key shares. So the node encrypts its new shares to these keys, and its peers store the
+/// encrypted copy. A node restored from that backup can fetch the copy and decrypt it.
 ///
-/// Only `phalanx backup` adds a key. Keys never come from peers or share bundles.
+/// Only `phalanx backup` adds a key. Keys are never taken from a peer, or from an encrypted copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
 impl RecoveryKeys {
-    /// Whether the node has no backup's public key on record. Copies of its key shares for peers to store are encrypted to those keys, so
-    /// it cannot make any.
+    /// Whether the list has no keys. Each backup has an encryption key, and the node needs at least one to encrypt a copy of its key shares
+    /// for its peers to store.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -150,14 +156,15 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the backups' public keys to which to encrypt this node's key shares, so that peers can store a copy. `lock` is the hash of
+    /// Returns the public keys of the backups that may decrypt the copy of this node's key shares that peers store. `lock` is the hash of
     /// the shares' cluster lock.
     ///
-    /// Backups made under `lock` are normally left out. They already hold these shares, behind a passphrase. Someone who stole such a
-    /// backup could bypass the passphrase by decrypting the peers' copy.
+    /// A backup made under `lock` is normally left out, because it already contains the shares. Its keystores may have their own
+    /// passphrase, which the peers' copy would let the backup's holder bypass.
     ///
-    /// They are included only if no other backups are left and peers already store a copy (`has_bundle`). That copy must be overwritten, so
-    /// that the discarded backups can no longer decrypt it.
+    /// That risk is accepted if no other backup is left and the peers already store a copy (`has_bundle`). This happens after `phalanx
+    /// backup --only-this` revokes the earlier backups. The revoked backups can still decrypt the existing copy, so a new copy must
+    /// overwrite it.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -168,14 +175,17 @@ impl RecoveryKeys {
             .collect()
     }
 
-    /// Serialises the list of public keys as JSON, for storing on disk. The matching private keys are in the node's backups.
+    /// Serialises the recovery public keys as JSON, for storing on disk. Each backup of the node creates one key pair, and the private key
+    /// goes into that backup.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("texts always make JSON")
     }
 }
 
-/// Hashes `recipients`, the public keys to which a node encrypts the copy of its key shares that peers store. The hash is kept unencrypted
-/// with that copy, so the node can tell when the keys have changed.
+/// Hashes a list of public encryption keys.
+///
+/// A node's peers store an encrypted copy of its key shares, labelled with the hash of the keys that it was encrypted to. The node compares
+/// hashes to notice that its list of encryption keys has changed.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
@@ -190,8 +200,8 @@ pub struct Label {
     /// The size of the cluster lock's file, in bytes. A node that fetches the lock from a peer accepts up to twice this size, because the
     /// peer's copy may be formatted differently.
     pub lock_bytes: usize,
-    /// A hash of the list of public keys to which this copy of `node`'s key shares is encrypted. Each key belongs to one of that node's
-    /// backups.
+    /// A hash of the public keys to which the key shares are encrypted. Each backup of the shares' owner contains a private key, so the
+    /// hash identifies the backups that can decrypt the shares.
     pub recipients: Root,
 }
 
@@ -208,7 +218,7 @@ impl Label {
         is_for_present_or_next_lock || is_senders_only_backup
     }
 
-    /// Whether the encrypted key shares under this header are for the cluster lock `lock`, and belong to a node listed in that lock.
+    /// Whether the encrypted key shares that this label describes are for the cluster lock `lock`, and belong to one of that lock's nodes.
     pub fn is_of(&self, lock: &LockSummary) -> bool {
         self.generation.lock == lock.hash && lock.nodes.contains(&self.node)
     }

@@ -61,31 +61,36 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// What a node does when it starts with key shares from a resharing that it has never used: wait until the cluster switches to them, or
-/// begin signing.
+/// Whether a starting node may begin to sign with its new key shares, or must wait. After a resharing, all nodes move to their new shares
+/// at an agreed time. A node that starts before that time waits.
 ///
-/// A file in the data directory marks such shares as unused. They have signed nothing, so the node can skip the usual check with its peers
-/// for signatures that its slashing DB lacks.
+/// Until their first use, a file in the data directory marks the shares as unused. That file can spare the node its usual startup check, in
+/// which it asks its peers for signatures that its slashing DB lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
     /// The node must wait until the given time, when the whole cluster starts using the new key shares. They stay marked as unused on disk,
     /// so the wait resumes after a restart.
     WaitUntil(Time),
-    /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise a later start would
-    /// assume that they have signed nothing, and would not ask the peers whether the slashing DB is missing signatures.
+    /// The node may start signing with the new key shares, but must first durably delete the file that marks them as unused.
+    ///
+    /// While that file exists, a starting node can skip asking its peers whether its slashing DB is missing signatures. Skipping the check
+    /// is safe only until the shares first sign.
     Begin {
-        /// If set, the node may sign for duties after this time without first asking its peers whether its slashing DB is missing
-        /// signatures. That is safe because the new key shares have never signed.
+        /// If set, the node may sign duties after this time without first asking its peers whether its slashing DB is missing signatures.
+        /// Skipping that check is safe because the new key shares have never signed.
         ///
-        /// The shortcut exists so that the node can sign in the first slot in which the shares are valid. If that slot is over, this is
-        /// `None`, and the node asks as usual. See [`UnusedShares::trusted_since`].
+        /// The value depends on when the node starts, relative to the shares' first slot:
+        ///
+        /// - Before the slot: the node's start time.
+        /// - During the slot: just before the slot began, so that the node can still perform the slot's duties.
+        /// - After the slot: `None`, because another process could have signed with the shares by then.
         trusted_since: Option<Time>,
     },
 }
 
 impl FirstUse {
-    /// Decides whether a starting node may begin to use its new key shares from a resharing `now`. If not, it has to wait until the duties
-    /// of the old shares' last slot are over.
+    /// Decides whether a starting node may use its new key shares yet. After a resharing, the old shares sign up to an agreed last slot. If
+    /// that slot's duties are not over at `now`, the node must wait.
     pub fn at(shares: UnusedShares, now: Time, spec: &Spec) -> FirstUse {
         let moment = shares.switch_time(spec);
         if now < moment {
@@ -108,8 +113,10 @@ pub struct Circumstances {
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether it is certain that no process has signed with the new key shares. True if this is the node's first start with these shares,
-    /// and the first slot in which they may sign has not ended.
+    /// Whether the node may assume that its new key shares have never signed.
+    ///
+    /// True if this is the node's first start with these shares, and their first valid slot has not ended. At any later time, another
+    /// process might have used the shares for earlier slots.
     pub are_shares_unused: bool,
 }
 

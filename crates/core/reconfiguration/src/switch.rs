@@ -21,8 +21,12 @@ const CEREMONY_WAIT_EPOCHS: u64 = 10;
 /// Without this limit, a dead peer would block the restart forever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// How many times a node may postpone a restart to avoid missing a block proposal. This applies to restarts that load a new cluster lock or
-/// fork schedule. The limit is needed because on a test network the cluster may propose every block.
+/// How many times a node may postpone a planned restart because the cluster is about to propose a block. The restarting node could make the
+/// cluster miss that block.
+///
+/// This applies to restarts that load added validators or a new fork schedule, or that turn the sandbox off or on. Each postponement lasts
+/// until the next slot in which this node may restart. Without a limit, a cluster that proposes every block, as on a test network, would
+/// never restart.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
 /// Whether restarting at the end of `slot` could make the cluster miss a block, because one of the next two slots is in `proposals`.
@@ -33,10 +37,11 @@ pub fn restart_meets_proposal(slot: Slot, proposals: &BTreeSet<Slot>) -> bool {
     proposals.range(Slot(slot.0 + 1)..=Slot(slot.0 + 2)).next().is_some()
 }
 
-/// Whether pending exits are carried over to the new key shares. To carry an exit over, the node signs it again with the new shares.
+/// Whether this node's pending voluntary exits survive a resharing. An exit is pending if this node has signed it, but fewer than a
+/// threshold of operators have. To keep the exit, the node signs it again with its new key shares.
 ///
-/// When the operator signed an exit, `threshold_before` operators had to agree. A lower threshold would let fewer operators complete that
-/// exit. So if the threshold drops, no exit is carried over.
+/// Returns false if the threshold drops. The operator signed on the understanding that the exit needs `threshold_before` signatures, and
+/// did not agree to fewer.
 pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }

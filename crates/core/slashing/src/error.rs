@@ -24,7 +24,8 @@ pub enum Error {
     SeveralNetworks {
         /// The first non-zero genesis validators root among the EIP-3076 histories being merged.
         one: Root,
-        /// The genesis validators root of the first history from a different network.
+        /// The conflicting genesis validators root. Two of the EIP-3076 histories being merged name different networks: `one` is the root
+        /// that was found first, and this is the second.
         other: Root,
     },
     /// The interchange file is for a different network.

@@ -11,7 +11,8 @@ use crate::{Floor, Record, Rejection, Signable, Watermark};
 /// How many of a validator's newest attestations are kept in full. At one attestation per epoch, they cover about 3.4 hours.
 pub const RETAINED_VOTES: usize = 32;
 
-/// How many of a validator's newest block proposals are kept in full.
+/// How many of a validator's newest block proposals are stored with their slot and signing root. Of older proposals, only the highest slot
+/// is remembered.
 pub const RETAINED_BLOCKS: usize = 32;
 
 /// Epochs and slots at or above this number are refused. No chain gets that far, and the store keeps numbers in 63 bits.
@@ -183,8 +184,8 @@ impl History {
         self.floor
     }
 
-    /// Returns the highest source epoch, target epoch and block slot in this history. This covers the records and also the floor, the limit
-    /// below which the validator signs nothing new.
+    /// Returns the highest source epoch, target epoch and block slot in this history. Each is the maximum over all records and
+    /// `self.floor`, the lower bound for signing, so pruned records count too.
     pub(crate) fn watermark(&self) -> Watermark {
         self.records()
             .fold(self.floor.into(), |mark: Watermark, record| mark.raised_to(Watermark::of(record.what)))
@@ -217,9 +218,10 @@ impl History {
         self.conflict_with(record, |_| true)
     }
 
-    /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. If two records have the same
-    /// epochs or slot, only their signing roots can distinguish them. So if either root is missing, the records may describe the same
-    /// message.
+    /// Returns the slashing condition, if any, that `record` definitely breaks, given the records in this history.
+    ///
+    /// Two records with the same epochs or slot may describe the same message, which is not slashable. So such a pair counts as a conflict
+    /// only if both records have a signing root, and the roots differ.
     pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Rejection> {
         let is_different_message = |held: &Record| {
             let roots_differ = match (held.signing_root, record.signing_root) {

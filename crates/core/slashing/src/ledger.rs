@@ -26,8 +26,8 @@ pub use import::{Conflict, Imported, Strategy};
 ///    validators, since unknown ones are refused.
 /// 2. Pass the current slot to [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
 /// 3. Release an attestation or block signature only if a [`Permit`] grants its signing root. A successful check is not enough.
-/// 4. Ask the peers what they have seen this node sign, leaving out this process's own signatures. Pass the result to
-///    [`reconcile`](Ledger::reconcile), which catches the database up if it is an old copy.
+/// 4. Ask the peers what they have seen this node sign, and pass the result to [`reconcile`](Ledger::reconcile). This catches the database
+///    up if it is an old copy. Leave out what the running process has signed, or those signatures would be mistaken for another process's.
 ///
 /// # Guarantees
 ///
@@ -37,10 +37,10 @@ pub use import::{Conflict, Imported, Strategy};
 /// # Reopening
 ///
 /// After a failed write the database stays closed, because the records may or may not be on disk. A second sync does not help, since a
-/// kernel may drop unwritten pages when a sync fails. To reopen it before the next request:
+/// kernel may drop unwritten pages when a sync fails. To sign again, reopen the database:
 ///
-/// 1. Copy [`inherited`](Ledger::inherited), the highest epochs and slots signed by earlier or other runs of this node. Drop the closed
-///    `Ledger` to release the file lock.
+/// 1. Copy [`inherited`](Ledger::inherited), the highest epochs and slots that were signed outside this process, such as before a restart.
+///    Drop the closed `Ledger` to release the file lock.
 /// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
 /// 3. Call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted or learned from peers, in case the store
 ///    has lost records.
@@ -60,11 +60,13 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// For each validator, the highest attestation epochs and block slot that this process did not sign itself, such as those signed before a
-/// restart.
+/// Each validator's highest source epoch, target epoch and block slot that were signed outside this process, such as before a restart.
 ///
-/// The values are copied from the slashing DB at startup. They rise when a history is imported, or when peers report signatures that the DB
-/// lacks. This process's own signatures never raise them, so any record above them was made by this process.
+/// Peers' reports are compared with these values to detect an outdated slashing DB. This process's own signatures never raise the values,
+/// so a new record for epoch 11 cannot hide a missing one for epoch 10.
+///
+/// The values are read from the DB at startup. They rise when a history is imported, or when peers report signatures that the DB lacks. So
+/// any DB record above them was made by this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -115,22 +117,22 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// Hands `inherited` over from a closed instance of the slashing DB to this one. Call this when the same process reopens the DB.
+    /// Carries `inherited` over from a closed `Ledger`. Call this when the same process reopens the slashing DB.
     ///
-    /// `inherited` is what was signed outside this process, such as before a restart. It is compared with peers' reports to detect missing
-    /// records. By default it is everything in the DB when it is opened, which after a reopen would wrongly include this process's own
-    /// signatures.
+    /// `inherited` holds the highest epochs and slots that were signed outside this process, such as before a restart. Peers' reports are
+    /// compared with these values to detect missing records. `open` assumes that all stored records come from outside this process, which
+    /// is wrong after a reopen.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
         self
     }
 
-    /// Returns the highest epochs and slots that earlier or other runs of this node are known to have signed. If a peer has seen those runs
-    /// sign higher ones, the slashing DB is missing a record.
+    /// Returns the highest epochs and slots that the slashing DB knows were signed outside this process, such as before a restart. If peers
+    /// have seen another process sign higher ones, the DB is missing a record.
     ///
-    /// If this process reopens the DB, pass the value to [`continuing`](Ledger::continuing). Otherwise this process's own, newer records
-    /// would count as inherited, and the peers' reports would no longer look higher.
+    /// If this process reopens the DB, it must pass the value to [`continuing`](Ledger::continuing). Otherwise its own records would count
+    /// as well, and a new record for epoch 11 would hide a missing one for epoch 10.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
@@ -237,7 +239,8 @@ impl<S: Store> Ledger<S> {
         self.histories.get(key).map(History::watermark)
     }
 
-    /// Returns the limit below which the validator may sign nothing new, or `None` for an unknown validator.
+    /// Returns the validator's lower bounds for signing, or `None` for an unknown validator. A new block's slot and a new attestation's
+    /// target epoch must be above their bounds. The source epoch may equal its bound.
     pub fn floor(&self, key: &GroupKey) -> Option<Floor> {
         self.histories.get(key).map(History::floor)
     }
@@ -294,17 +297,16 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Catches the slashing DB up with what another process, such as an earlier run of this node, has signed with the same key shares.
-    /// `seen` has that process's highest epochs and slots, as peers report them. Writes one durable commit, and ignores unknown validators.
+    /// Updates the slashing DB with what peers saw these key shares sign in another process, for example before a restart. `seen` has each
+    /// validator's highest epochs and slot. It is compared only with the records that this process did not make ([`Inherited`]). Writes one
+    /// durable commit, and ignores unknown validators.
     ///
-    /// `seen` is compared only with the records that this process did not make ([`Inherited`]). Returns two groups of validators, in this
-    /// order:
+    /// Returns two groups of validators, in this order:
     ///
-    /// 1. Those for which the DB was missing a signature ([`Behind::is_ledger_behind`]). It now refuses to sign at or below `seen`. The
-    ///    caller must discard any permission that it already has to sign such messages.
-    /// 2. Those whose highest source epoch is more than one epoch below their highest target. An earlier call may have raised only the
-    ///    target, because too few peers had confirmed the source. Nothing is written. The caller should check whether any peer reports a
-    ///    higher source.
+    /// 1. Those for which the DB was missing a signature ([`Behind::is_ledger_behind`]). The DB now refuses to sign at or below `seen`. The
+    ///    caller must discard any permits that it already has for such messages.
+    /// 2. Those whose source epoch in the DB is more than one epoch before the target. Nothing is written for them. Such a gap can remain
+    ///    if an earlier `seen` had a newer target but no newer source. The caller should check whether any peer reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -338,20 +340,21 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Returns the validators for which peers have seen signatures (`seen`) that are missing from the slashing DB.
+    /// Returns the validators for which the slashing DB is missing one of this node's signatures. `seen` has the highest epochs and slots
+    /// that peers have seen this node sign.
     ///
-    /// Unlike [`behind`](Ledger::behind), this ignores the records that the running process has added. Only the highest epochs and slots
-    /// are compared, so a new record for epoch 11 would otherwise hide a missing one for epoch 10.
+    /// The comparison ignores records that the running process has added. Suppose that the DB lost a record for epoch 10, and the process
+    /// has since signed for epoch 11. Counting the new record would make the DB look up to date.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// For each known validator, pairs the highest epochs and slot that peers have seen (`seen`) with those in the slashing DB.
-    /// [`Behind::is_ledger_behind`] then says whether the DB is missing a signature.
+    /// For each known validator, pairs what peers have seen this node sign (`seen`) with what the slashing DB has recorded. Both are given
+    /// as the highest source epoch, target epoch and block slot.
     ///
-    /// The DB's side leaves out the records that the running process has added (see [`Inherited`]). Otherwise a new record for epoch 11
-    /// would hide a missing one for epoch 10.
+    /// Records that the running process has added are left out. Suppose that the DB lost a record for epoch 10, and the process has since
+    /// signed for epoch 11. Counting the new record would make the DB look up to date.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -422,7 +425,8 @@ impl<S: Store> Ledger<S> {
         record
     }
 
-    /// Commits a batch. Marks the ledger as closed during the commit, so that it stays closed if the store fails or panics.
+    /// Commits a batch to the store. If the store fails or panics, the ledger is left closed. A closed ledger permits no signing until it
+    /// is reopened.
     fn write(&mut self, batch: &Batch) -> Result<(), Rejection> {
         self.require_open()?;
         if batch.is_empty() {
@@ -440,12 +444,13 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether `message`, a record in the slashing DB, was made by this process and may conflict with a signature from another run of this
-/// node.
+/// Whether this process recorded `message`, and another process with the same key shares may have signed a conflicting message. The other
+/// process may have run earlier, or may still be running.
 ///
-/// `inherited` is the highest that the DB knew other runs to have signed, and `seen_by_peers` the highest that peers saw them sign. Returns
-/// true if the message's target epoch or slot is above the first, and at or below the second. In that range, every record is this process's
-/// own, and the other run may have signed something different.
+/// `inherited` is the highest target epoch and slot that the slashing DB has from other processes. So a record above `inherited` must come
+/// from this process. `seen_by_peers` is the highest target epoch and slot that peers saw the other process sign.
+///
+/// For example, if `inherited` has target 10 and `seen_by_peers` has target 12, this is true for attestations with target 11 or 12.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,
@@ -459,10 +464,11 @@ fn may_conflict_with_other_process(
     was_permitted_here && !is_safe
 }
 
-/// Whether a validator's highest signed source epoch is more than one epoch before its highest signed target epoch.
+/// Whether a validator's highest signed source epoch is more than one epoch before its highest signed target. On a healthy chain the two
+/// are consecutive, so a gap suggests that the validator has signed a higher source than the slashing DB knows.
 ///
-/// On a healthy chain, an attestation's source is the epoch just before its target. So a wider gap may mean that the slashing DB learned
-/// the target from peers, but not the source that went with it.
+/// Such a gap can arise when the node recovers lost records from its peers. One peer's word can raise the target, but raising the source
+/// takes f + 1 peers, where f is the number of faulty nodes tolerated.
 fn skips_an_epoch(watermark: Watermark) -> bool {
     watermark.vote.is_some_and(|vote| vote.source.0.saturating_add(1) < vote.target.0)
 }

@@ -8,8 +8,8 @@
 //!   Batch ──► Store::commit: one write, one sync ──► Permit { granted, refused }
 //!                 │ failed                               │
 //!                 ▼                                      ▼
-//!   Rejection, nothing granted, ledger closed     signer releases a partial signature,
-//!   until it is reopened from disk                node releases decided data
+//!   Rejection, nothing granted, ledger closed     the node signs the granted messages,
+//!   until it is reopened from disk                or hands them to its validator client
 //! ```
 //!
 //! This crate never lets a validator sign two messages that are slashable together. That holds even if consensus, a leader, the beacon node
@@ -21,7 +21,8 @@
 //! Glossary:
 //!
 //! - A *record* is an attestation or a block that was permitted or imported.
-//! - A validator's *floor* is the limit below which everything new is refused. The floor covers all pruned records.
+//! - A validator's *floor* is the limit below which everything new is refused. Pruning a record raises the floor, so that no new message
+//!   can conflict with that record.
 //! - A validator's *watermark* is the highest source epoch, target epoch and block slot that it has signed.
 //! - A *handover* is the point at which a cluster's key shares expire, and new shares of the same keys take over.
 //!

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DutyId, Item, Rejection};
 
-/// The ledger's response to a signing request: the items that it has recorded and granted, and the items that it has rejected.
+/// The slashing DB's verdict on a signing request: which attestations or blocks it has granted, and which it has refused. The DB has
+/// committed a record of each granted message to its store.
 ///
-/// The ledger creates a permit only after its store has committed the records. A permit cannot be cloned. A caller that needs another
-/// permit repeats its request.
+/// A `Permit` is not enough to sign, because it could come from an in-memory store that forgets its records at a restart. Signers require a
+/// `SigningPermit`, which the code that owns the DB's file issues for messages that are recorded on disk.
 ///
-/// A `Permit` is not enough to sign with a key share, because it may come from a ledger in memory or in another process. Signing requires a
-/// `SigningPermit`, which only the ledger on disk creates.
+/// A `Permit` cannot be cloned. A caller that needs another one must repeat its request:
 ///
 /// ```compile_fail,E0599
 /// fn sign_twice(permit: slashing::Permit) -> (slashing::Permit, slashing::Permit) { (permit.clone(), permit) }

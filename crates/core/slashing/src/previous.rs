@@ -55,12 +55,13 @@ impl PreviousSignatures {
         }
     }
 
-    /// Returns the lower bound for signing to store in the slashing DB in slot `present`. It rules out what the node may have signed before
-    /// it restarted: target epochs up to [`last_target`](Self::last_target), and block slots up to [`last_slot`](Self::last_slot).
+    /// Returns the target epoch and block slot at or below which the slashing DB should refuse to sign. They are the highest that the node
+    /// could have signed before it restarted.
     ///
-    /// The attestation bound is left out until that epoch has ended, and the block bound until that slot has ended. A stored bound is
-    /// permanent, so it would block a current duty that may yet prove safe. In the meantime, the caller must check each duty with
-    /// `PreviousSignatures::allow`.
+    /// Each value is `None` until that epoch or slot has ended, as of slot `present`. The reason is that a limit stored in the DB is
+    /// permanent. Peers may yet confirm that the DB has lost no records, and the node could then sign the current duties after all.
+    ///
+    /// Until the limits are stored, the caller must check each duty with `PreviousSignatures::allow`.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.

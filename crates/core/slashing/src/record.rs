@@ -54,21 +54,22 @@ impl From<Watermark> for Floor {
 }
 
 impl From<Floor> for Watermark {
-    /// Converts a validator's lower bounds for signing (`Floor`) to its highest signed epochs and slot (`Watermark`). The numbers stay the
-    /// same, since anything at or below the bounds may have been signed.
+    /// Treats a validator's lower bounds for signing (`Floor`) as its highest signed epochs and slot (`Watermark`), with the same numbers.
+    /// The slashing DB may lack records at or below the bounds, so it must assume that the validator has signed up to them.
     fn from(Floor { vote, block }: Floor) -> Watermark {
         Watermark { vote, block }
     }
 }
 
-/// A validator for which the slashing DB is, or might be, missing signatures that peers have seen from this node.
+/// Compares the slashing DB's records for one validator with what peers have seen this node sign. If `seen` is higher than `ledger`, the DB
+/// is missing signatures, for example because it was restored from a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator's public key.
     pub key: GroupKey,
     /// The highest source epoch, target epoch and block slot that the slashing DB has for the validator.
     pub ledger: Watermark,
-    /// The highest epochs and slot that peers have seen signed with this node's key share for the validator.
+    /// The highest source epoch, target epoch and block slot that peers have seen this node sign for the validator.
     pub seen: Watermark,
 }
 
@@ -92,8 +93,8 @@ impl Watermark {
         other.raised_to(self) != other
     }
 
-    /// Whether `what` is strictly later than the latest signed message of its kind. Compares target epochs for an attestation, and slots
-    /// for a block. True if nothing of that kind has been signed.
+    /// Whether this watermark is strictly below the message `what`. Compares target epochs for an attestation, and slots for a block. True
+    /// if the watermark has no entry for that kind of message.
     pub fn is_below(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { target, .. } => self.vote.is_none_or(|vote| target > vote.target),

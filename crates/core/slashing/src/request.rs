@@ -13,7 +13,8 @@ pub enum Kind {
     Block,
 }
 
-/// Identifies a slashable duty by its slot and kind. One duty covers all of the cluster's validators.
+/// Identifies a slashable duty by its slot and kind. The ID names no validator: for example, all of the cluster's validators that attest in
+/// one slot share one `DutyId`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DutyId {
     /// The slot the duty belongs to.

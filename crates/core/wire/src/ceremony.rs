@@ -1,5 +1,7 @@
-//! Encodes and decodes the messages of a key ceremony. The codec is stateless, because it also decodes the messages stored in a ceremony's
-//! journal.
+//! Encodes and decodes the messages of a key ceremony.
+//!
+//! The codec keeps no state between messages. So a message decodes in the same way whether it has just arrived from a peer, or is read back
+//! from the ceremony's journal on disk.
 
 mod broadcast;
 mod channel;
@@ -50,8 +52,8 @@ pub enum Subject {
     Signed(SignedObject),
     /// A dealer's secret shares.
     Shares,
-    /// A message of a kind that a peer sends once for each validator. All such messages are kept; a newer one does not replace an older
-    /// one.
+    /// A kind of message that a peer sends once for each validator. Two such messages may be for different validators. So a newer one never
+    /// replaces an older one that is still waiting to be processed.
     PerValidator,
     /// The message is too malformed to tell what it is about.
     Unknown,

@@ -59,7 +59,8 @@ impl Codec {
         Codec { peers, shares, spec, validators: Vec::new(), cache: Mutex::default() }
     }
 
-    /// Sets the cluster's validators. The codec needs them because bundles of partial signatures identify validators by a key prefix.
+    /// Sets the public keys of the cluster's validators. A message with partial signatures can identify each validator by just the first 6
+    /// bytes of its public key. The codec looks up the full key in this list.
     pub fn with_validators(self, validators: impl IntoIterator<Item = GroupKey>) -> Codec {
         let mut validators: Vec<GroupKey> = validators.into_iter().collect();
         validators.sort_unstable();

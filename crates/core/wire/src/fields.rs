@@ -10,10 +10,10 @@ use crate::reject::Reject;
 /// One raw protobuf field: its field number and its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field<'a> {
-    /// A message, string or byte string.
+    /// A length-delimited protobuf field, such as a nested message or a string. Holds the field number and the content.
     Bytes(u32, &'a [u8]),
-    /// A varint or fixed-width field. Its value is discarded and only the field number is kept, because the messages read here define no
-    /// such fields.
+    /// A varint or fixed-width protobuf field. Holds only the field number. The value is discarded, because this parser's callers read only
+    /// length-delimited fields.
     Number(u32),
 }
 

@@ -63,7 +63,11 @@ pub fn peer_info_sample() -> Vec<u8> {
     info.encode()
 }
 
-/// Decodes a message of a key ceremony, encodes it and decodes it again.
+/// Fuzzes the codec for key ceremony messages. If `bytes` decode, this encodes the message and decodes it again. Bytes that do not decode
+/// are ignored.
+///
+/// # Panics
+/// If the round trip changes the message.
 pub fn ceremony(channel: Channel, bytes: &[u8]) {
     let here = ceremony_codec(HERE);
     let there = ceremony_codec(THERE);

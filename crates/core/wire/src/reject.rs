@@ -62,7 +62,7 @@ pub enum Reject {
     /// The message refers to a value by its hash, but does not contain that value.
     #[error("the value for hash {0:?} is missing")]
     MissingValue(Hash),
-    /// A value does not match the hash in its message.
+    /// A message carries a consensus value, such as a block, but does not give that value's correct hash.
     #[error("the value does not match its claimed hash")]
     ValueHash,
     /// A message in Phalanx's own peer protocol (the fast protocol) has an unknown type, such as one from a later version.
@@ -75,7 +75,7 @@ pub enum Reject {
     /// A message's set of per-validator values or partial signatures has no entries.
     #[error("the set is empty")]
     EmptySet,
-    /// A block proposal has this many entries, but must have exactly one.
+    /// The consensus value for a block proposal has blocks for this many validators. It must have exactly one.
     #[error("a proposal for {0} validators")]
     ProposalCount(usize),
     /// In a set of per-validator values or partial signatures, an entry's key is not a public key in lower-case hex.
@@ -108,11 +108,13 @@ pub enum Reject {
     /// A key ceremony message names the wrong operator as its recipient or sender.
     #[error("it is for share or peer {found}, not {expected}")]
     Addressee {
-        /// The operator that the rejected message wrongly names. For a wrong recipient, this is a key share number, counted from 1. For a
-        /// wrong sender, it is a peer position, counted from 0.
+        /// The recipient or sender that the message names. A recipient is given by its key share number, counted from 1, and a sender by
+        /// its position among the peers, counted from 0. The error does not record which of the two was wrong.
         found: u32,
-        /// The operator that the rejected message should have named. For a wrong recipient, this is the real recipient's key share number,
-        /// or 0 for a broadcast. For a wrong sender, it is the real sender's peer position.
+        /// The recipient or sender that the message should have named.
+        ///
+        /// - If the recipient is wrong: this node's key share number, counted from 1. A broadcast must have 0.
+        /// - If the sender is wrong: the real sender's position among the peers, counted from 0.
         expected: u32,
     },
     /// A message with partial signatures from a key ceremony has an unknown value in its `slot` field. Key ceremonies have no slots, so
@@ -122,8 +124,8 @@ pub enum Reject {
     /// The message claims to come from a key share that does not belong to the peer that sent it.
     #[error("{0}")]
     Sender(#[from] BindFault),
-    /// A peer's ranked lists of supported versions, protocols and block types claim to be from a node that is not their sender, or not in
-    /// the cluster.
+    /// A priority message names the wrong author: either a node outside the cluster, or a node other than the peer that sent it. A priority
+    /// message lists the versions, protocols and block types that its author supports.
     #[error("the preferences are for a different node")]
     PeerIdentity,
     /// A peer's ranked lists of supported versions, protocols and block types are invalid, for example too long or with duplicates.

@@ -25,7 +25,8 @@ pub(crate) const PAYLOAD_SOURCE: &str = "eth-execution-payload-source";
 pub(crate) const PAYLOAD_INCLUDED: &str = "eth-execution-payload-included";
 /// The header that says whether a submitted payload comes with its blobs: `true` or `false`.
 pub const BLOBS_INCLUDED: &str = "eth-blob-data-included";
-/// The header with the URL of the builder that has a produced Gloas block's payload. It is sent back with the signed block.
+/// The HTTP header that gives the URL of a Gloas block's builder. A beacon node sets the header when it returns an unsigned block. This
+/// node repeats the header when it submits the signed block.
 pub(crate) const BUILDER_URL: &str = "eth-builder-url";
 /// The header with the execution payload's value, in Wei, as a decimal number.
 pub const PAYLOAD_VALUE: &str = "eth-execution-payload-value";
@@ -206,7 +207,8 @@ pub struct HeadEvent {
     /// Whether the new head is the first block of its epoch.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub epoch_transition: bool,
-    /// Attester duties of the head's epoch are valid as long as this root does not change.
+    /// The root of the block that determines the attester duties of the head's epoch. If the head is in epoch 10, this is the last block
+    /// before epoch 9. The duties stay valid as long as this root does not change.
     #[serde(default, deserialize_with = "eth::optional::or_default", alias = "current_epoch_dependent_root")]
     pub previous_duty_dependent_root: Root,
     /// Attester duties of the next epoch, and proposer duties of the head's epoch, are valid as long as this root does
@@ -278,14 +280,14 @@ impl IndexedFailure {
     }
 }
 
-/// Whether an error message may mean that the beacon node is already importing the submitted block from the network.
+/// Whether a beacon node's error message suggests that it is already importing the submitted block from the network.
 ///
-/// None of these messages proves that it has this block:
+/// A match does not prove that the beacon node has this block, because each matched message has other causes too:
 ///
-/// - Lodestar also returns `REPEAT_PROPOSAL` for a conflicting block.
-/// - Lodestar returns `duplicate column index` as soon as one data column has arrived.
-/// - Flashbots' relay returns `already delivered` for the later of two simultaneous requests, but also for a conflicting block.
-/// - The specification's rules for a repeated block or sidecar do not compare block roots.
+/// - Lodestar's `REPEAT_PROPOSAL` is also returned for a conflicting block.
+/// - Lodestar's `duplicate column index` is returned as soon as one data column has arrived.
+/// - `already delivered`, from Flashbots' relay, is returned for the later of two simultaneous requests, but also for a conflicting block.
+/// - `not the first valid block` and `already seen sidecar` come from rules in the specification that do not compare block roots.
 pub(crate) fn may_be_importing(message: &str) -> bool {
     const REPEATED: [&str; 6] = [
         "repeatproposal",

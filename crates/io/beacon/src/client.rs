@@ -123,7 +123,8 @@ pub(crate) struct Inner {
     /// The builders of the blocks that were most recently requested through this client, newest first. A builder's URL is needed again when
     /// the signed block is published.
     builders: Mutex<VecDeque<ChosenBuilder>>,
-    /// The root of the most recently published block. A payload is submitted only after its block.
+    /// The root of the block that this client published most recently. From Gloas on, a beacon node rejects an execution payload until it
+    /// has the payload's block. So the client watches this root to learn when it can submit the payload.
     published_block: watch::Sender<Root>,
     sync_cache: Mutex<sync_cache::SyncCache>,
 }

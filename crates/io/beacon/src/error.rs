@@ -149,8 +149,8 @@ pub enum Problem {
     /// The response is valid, but the caller hopes for a better one, so other endpoints are tried first. An example is a block header that
     /// is still optimistic.
     SecondBest,
-    /// The submission may not have reached the network, because only unreliable endpoints accepted it. This endpoint is one of them: it is
-    /// a low-ranked fallback or lacks the chain head, so it might not gossip what it accepts.
+    /// This endpoint accepted a submission, but that is not enough to count the submission as sent. The endpoint lacks the chain head, or
+    /// is ranked as a last resort, for example because it is syncing. So it may be unable to verify and gossip the message.
     AcceptedInReserve,
     /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,
@@ -199,21 +199,24 @@ impl Error {
         failures.iter().map(|failure| failure.problem.retry_after()).min().flatten()
     }
 
-    /// Whether any endpoint rejected the request as invalid or unsupported. The same operation may still work with another API path or HTTP
-    /// method.
+    /// Whether any beacon node rejected the request as invalid or unsupported. That beacon node may just lack this form of the request, so
+    /// another API path or HTTP method may still work.
     pub(crate) fn has_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| failure.problem.is_rejection();
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
-    /// Whether a submission was accepted only by last-resort endpoints, or by ones that lack the chain head. They might not gossip it. So
-    /// the caller should retry, and treat this error as success only when no time is left.
+    /// Whether a submission was accepted, but only by beacon nodes that may be unable to verify and gossip it. These either lack the chain
+    /// head, or are ranked as a last resort, for example because they are syncing.
+    ///
+    /// The caller should retry, and treat this error as success only when no time is left.
     pub fn is_accepted_in_reserve(&self) -> bool {
         let has_accepted = |failure: &EndpointFailure| failure.problem == Problem::AcceptedInReserve;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(has_accepted))
     }
 
-    /// Whether an endpoint has the requested block, but has not verified it.
+    /// Whether the request failed on at least one beacon node because the requested block is optimistic there. That beacon node has the
+    /// block, but its execution client has not verified it.
     pub fn is_unverified(&self) -> bool {
         let is_unverified = |failure: &EndpointFailure| failure.problem == Problem::Unverified;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(is_unverified))
@@ -227,9 +230,11 @@ impl Error {
 }
 
 impl Problem {
-    /// Returns the delay before retrying the endpoint: the longer of the caller's backoff (`own`) and the endpoint's `Retry-After`, which
-    /// is capped at 30 seconds. `left` is the time until the caller's deadline. If `Retry-After` would use up all of that time, half of
-    /// `left` is used in its place.
+    /// Returns the delay before retrying the endpoint. The delay is at least `own`, the caller's backoff, even if that passes the caller's
+    /// deadline.
+    ///
+    /// The endpoint's `Retry-After` header can lengthen the delay, but counts for at most 30 seconds. `left` is the time until the
+    /// deadline. If the header would use up all of `left`, it counts as half of `left` instead.
     pub fn retry_delay(&self, own: Duration, left: Duration) -> Duration {
         retry::with_retry_after(own, self.retry_after(), left)
     }

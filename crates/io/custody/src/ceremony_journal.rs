@@ -32,7 +32,8 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS entries (number INTEGER PRIMARY KEY, sealed BLOB NOT NULL) STRICT;
 ";
 
-/// An input of the ceremony, or the seed of its randomness. Wiped from memory when dropped.
+/// One record in a key ceremony's journal, unencrypted. The first record is the ceremony's random seed. Each later record is a serialised
+/// input, such as a peer's message. Wiped from memory when dropped.
 pub type Entry = Zeroizing<Vec<u8>>;
 
 /// An encrypted file that records a node's inputs during a key ceremony, so that the node can resume after a crash. Only one process can

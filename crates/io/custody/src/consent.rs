@@ -28,10 +28,11 @@ impl<M: Clone> Consent<M> {
 }
 
 impl Consent<(GroupKey, VoluntaryExit)> {
-    /// Carries the operator's approval of `exits` over to a new key share after resharing. An exit counts as approved only if it has a
-    /// valid signature from the old key share; the others are left out.
+    /// Returns the operator's consent to those `exits` that this node has already signed with its old key share. After a resharing, the
+    /// node can thus sign the same exits with its new share without asking the operator again.
     ///
-    /// `lock` is the old cluster lock, and `share` is the old share's number.
+    /// Each exit carries a partial signature, which must verify against share number `share` in the old cluster lock, `lock`. Exits that
+    /// fail this check are left out.
     pub fn signed_before(
         exits: &[(GroupKey, SignedVoluntaryExit)],
         lock: &Lock,

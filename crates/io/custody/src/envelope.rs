@@ -16,8 +16,8 @@ use zeroize::Zeroizing;
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {
-    /// Generates a secret key, and returns it as text to be stored in a file. Other operators encrypt their partial exit signatures to its
-    /// public key, which `recipient` derives from it.
+    /// Generates a secret key, and returns it as text to be stored in a file. Other operators encrypt their partial exit signatures to the
+    /// matching public key.
     pub fn generate() -> Zeroizing<String> {
         Identity::generate().to_string().expose_secret().to_owned().into()
     }
@@ -33,11 +33,11 @@ impl EnvelopeKey {
         self.0.to_public().to_string()
     }
 
-    /// Encrypts partial exit signatures, so that only the owner of the public key `recipient` can read them and assemble the signed exits.
-    /// Returns `None` if `recipient` is not a valid public key.
+    /// Encrypts partial exit signatures to the public key `recipient`, so that only that key's owner can assemble the signed exits. Returns
+    /// `None` if `recipient` is not a valid public key.
     ///
-    /// The result, an *envelope*, holds no signatures despite its type. It is the ciphertext, cut into signature-sized pieces so that the
-    /// nodes can relay it like a list of signatures.
+    /// The result, an *envelope*, is the ciphertext cut into signature-sized pieces. The pieces are not valid signatures. They have that
+    /// type so that the nodes can relay an envelope like a list of signatures.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;

@@ -91,12 +91,12 @@ pub enum Error {
     OtherShares {
         /// The path of the slashing protection database that belongs to the old key shares.
         path: PathBuf,
-        /// The hash of the cluster lock that lists the replaced key shares. The slashing protection database was last used with that lock.
+        /// The hash of the old cluster lock, from before the resharing. The slashing protection database was last used with that lock.
         lock: Root,
         /// The epoch after which the old key shares expire. The database refuses to sign in any later epoch.
         last: Epoch,
     },
-    /// The ledger's disk failed.
+    /// SQLite could not read or write the slashing protection database, for example because of an I/O error or a full disk.
     LedgerDisk {
         /// The path of the slashing protection database.
         path: PathBuf,

@@ -112,11 +112,11 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns the slashing DB's permission to sign the blocks and attestations in `request`. Signing with a key share requires this
-    /// permission.
+    /// Returns the `SigningPermit` that a key share needs to sign the blocks and attestations in `request`.
     ///
-    /// Call `CustodyHandle::permit` first, which checks the messages and records them on disk. This method only looks up those records, and
-    /// refuses any message that has none.
+    /// This is the second of two steps. First call `CustodyHandle::permit`, which checks the messages and records them in the slashing DB,
+    /// but whose result cannot be used to sign. This method then looks up those records. A message without a record is left out of the
+    /// result, and is not an error.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
@@ -135,8 +135,10 @@ impl CustodyHandle {
         (self.transport)(Request::SetSlashed(validators)).await;
     }
 
-    /// Sets the last epoch in which the key shares may sign. This limit is permanent: neither a key ceremony nor a disk failure can undo
-    /// it.
+    /// Permanently stops the node's current key shares from signing blocks and attestations after the epoch `last`. A later call can only
+    /// lower that epoch, and no key ceremony command can undo the limit.
+    ///
+    /// If writing the limit to disk fails, the write is repeated before the node signs again.
     pub async fn expire(&self, last: Epoch) {
         (self.transport)(Request::Expire(last)).await;
     }
@@ -176,8 +178,8 @@ impl CustodyHandle {
 
 /// Groups the indices of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map key is the signing root, and whether the slashing DB can check the message, as it can for attestations and full blocks. That
-/// flag keeps a full block apart from a bare block root (`Signed::BlockRoot`) with the same signing root. A bare root must never be signed,
+/// The map key is the signing root, plus whether the slashing DB can check the message. The root alone is not enough, because a full block
+/// and its bare root (`Signed::BlockRoot`) have the same signing root. The full block may be signed, but the bare root must be refused
 /// because its slot cannot be verified.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();

@@ -11,22 +11,24 @@ use slashing::{Handover, Interchange, Ledger, Store};
 
 use crate::epoch_clock::EpochClock;
 
-/// A command that a key ceremony sends to the slashing protection database of the key shares that it is replacing. Do not rename the
-/// variants, because their names are serialised and sent between processes.
+/// A command to query, set or remove the expiry of a node's key shares: the last epoch in which the shares may sign. A key ceremony that
+/// replaces the shares sends these commands to the old shares' slashing protection database.
+///
+/// Do not rename the variants, because their names are serialised and sent between processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
     /// Check that no earlier key ceremony has begun to replace the key shares. The reply is `Reply::Refused` if the slashing protection
     /// database already stores a last epoch in which they may sign, and `Reply::Done` otherwise.
     Unchanged,
-    /// Report the latest epoch in which the key shares that are being replaced may have signed. The result is never before the current
-    /// epoch.
+    /// Report the latest epoch in which the old key shares have signed, or the current epoch if that is later. The current epoch counts
+    /// because the shares might yet sign in it. The reply is `Reply::Refused` if the shares already have an expiry.
     SignedUpTo,
     /// Make the slashing protection database refuse all blocks and attestations after this epoch, so that new key shares can safely take
     /// over.
     Promise(Epoch),
-    /// Cancel the key shares' expiry, so that they may keep signing. This undoes [`Command::Promise`], which makes the slashing protection
-    /// database refuse to sign after a given epoch.
+    /// Let the key shares keep signing, by removing the expiry that [`Command::Promise`] set. A key ceremony sets that expiry so that the
+    /// old and new shares never sign in the same epoch.
     Release,
 }
 
@@ -81,12 +83,12 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but for a node that has proof that the cluster has moved on to a new cluster lock. Its old key shares must stop
-/// signing for good, so two commands behave differently:
+/// Like [`execute`], but for key shares whose expiry is final, because the node has proof that the cluster has moved to a new lock. The
+/// expiry is the last epoch in which the shares may sign. Two commands behave differently:
 ///
-/// - `Release`, which normally cancels the shares' expiry, reports success but does nothing.
-/// - `Promise(epoch)`, which makes the shares expire after `epoch`, returns `Late` if they have already signed in a later epoch. `execute`
-///   skips that check if the same or an earlier expiry is already stored.
+/// - `Release` normally removes the expiry. Here it reports success but does nothing, so that the old shares can never resume signing.
+/// - `Promise(epoch)` moves the expiry to `epoch` if that is earlier. It replies `Late` if the shares have already signed in a later epoch.
+///   `execute` skips that check if the stored expiry is `epoch` or earlier. Here the check always runs.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -101,10 +103,11 @@ pub(crate) fn execute_after_expiry<S: Store>(
     }
 }
 
-/// Checks that no other key ceremony has begun to replace the key shares. Such a ceremony leaves a *promise* in the slashing DB: the last
-/// epoch in which the shares may sign. Replies `Refused` if there is one, and `Done` otherwise.
+/// Checks that the slashing DB holds no *promise*, which is a last epoch in which the key shares may sign. Returns `Done` if there is no
+/// promise, and `Refused` otherwise.
 ///
-/// Two ceremonies would make two sets of new shares, each with its own slashing DB, which could sign conflicting messages.
+/// A key ceremony stores a promise when it replaces the shares. A second ceremony would make a second set of new shares, with its own
+/// slashing DB, and the two sets could sign conflicting messages. So a ceremony runs this check before storing its own promise.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,

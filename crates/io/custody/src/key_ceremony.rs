@@ -70,9 +70,10 @@ impl KeyCeremony {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.step(input, produced));
     }
 
-    /// Appends to `out` the actions that the caller must execute again after a restart (see [`Ceremony::resume`]). The new key shares are
-    /// removed from any request to save the result ([`Output::Store`]), so that the caller never sees the secret keys. `new_shares` returns
-    /// them as an opaque value.
+    /// Appends to `out` the actions that the caller must execute again after a restart (see [`Ceremony::resume`]).
+    ///
+    /// An [`Output::Store`] action comes without the new key shares, so that the caller never sees the secret keys. To save the shares,
+    /// call `KeyCeremony::new_shares`, which returns them in an opaque container.
     pub fn resume(&mut self, out: &mut Vec<Output>) {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.resume(produced));
     }

@@ -129,11 +129,11 @@ impl Keyring {
         keyring
     }
 
-    /// Converts the slashing DB's permission to sign (`permit`) into the [`SigningPermit`] that signers require. The result covers only
-    /// validator keys that are not split into shares, which only test networks use.
+    /// Converts `permit` into a [`SigningPermit`] for this keyring's whole keys. A whole key is a validator key that is not split into
+    /// shares, and only test networks use such keys. Messages for any other key are left out.
     ///
-    /// Unlike the normal conversion, this does not check that the slashing DB has the messages on disk. That would add no safety, because
-    /// whoever holds an unsplit key can sign anyway.
+    /// `permit` may come from an in-memory slashing DB. The rule that a message must be on disk before it is signed is enforced only for
+    /// key shares.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }
@@ -161,8 +161,8 @@ impl Keyring {
     /// Returns the validator whose key share has this public key.
     ///
     /// # Errors
-    /// `share` is not the public key of one of this node's key shares, or is a validator's own public key. These are the same errors as for
-    /// [`add`](Keyring::add).
+    /// Fails if none of this node's key shares has the public key `share`. The error is `Error::WholeKey` if `share` is a validator's own
+    /// public key, and `Error::UnknownShare` otherwise.
     pub fn validator_of(&self, share: &PublicKeyBytes) -> Result<GroupKey, Error> {
         self.validators.validator_of(share)
     }

@@ -40,10 +40,10 @@ pub struct Owner {
     pub validators: Vec<GroupKey>,
 }
 
-/// An open ledger file, which stays locked until this value is dropped.
+/// An open slashing protection database, stored in an SQLite file. The file stays locked until this value is dropped.
 ///
-/// The methods block while they wait for the disk. After a failed commit, the store refuses all operations. To recover, drop the store and
-/// reopen the file, which checks and syncs whatever has reached the disk.
+/// The methods block while they wait for the disk. After a failed commit, all methods fail. To recover, drop this value and reopen the
+/// file, which checks and syncs whatever has reached the disk.
 #[derive(Debug)]
 pub struct SqliteStore {
     connection: Connection,
@@ -78,8 +78,9 @@ impl SqliteStore {
     ///
     /// - The file is missing. To start without history, use [`create`](SqliteStore::create).
     /// - The file is not an intact slashing protection database, or belongs to another network, cluster or release.
-    /// - The file was used with another cluster lock, and a resharing has set that lock's key shares to expire ([`Error::OtherShares`]).
-    ///   Without such an expiry, another lock of the same cluster is accepted.
+    /// - The file was last used with another cluster lock, and stores an expiry epoch for that lock's key shares ([`Error::OtherShares`]).
+    ///   The expiry applies to the whole file, so it would stop the shares of `owner` too. A file without an expiry may move to another
+    ///   lock of the same cluster.
     /// - Another process has the file open, or the disk fails.
     pub fn open(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
         open::open(path, Some(owner))
@@ -246,9 +247,11 @@ impl Drop for SqliteStore {
     }
 }
 
-/// The parts of the slashing protection database that are also kept in memory: its checksum, its validators, and the last epoch in which
-/// the key shares may sign. A transaction updates them together with the file. A failed transaction leaves them inconsistent, so the store
-/// is then marked as broken.
+/// The in-memory copies of the slashing protection database's checksum, validators and `handover`. The handover is the last epoch in which
+/// the key shares may sign before new shares replace them.
+///
+/// A transaction updates these copies together with the file. If the transaction fails, the copies may no longer match the file, so the
+/// store is marked as broken.
 struct State<'a> {
     digest: &'a mut Digest,
     validators: &'a mut BTreeMap<GroupKey, Validator>,
@@ -268,7 +271,8 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Stores a validator's *floor*, the lower bound below which the ledger permits nothing.
+    /// Stores a validator's *floor*: the lower bounds on the source and target epochs of a new attestation, and on the slot of a new block.
+    /// Slashing protection refuses any new message below the floor.
     fn set_floor(&mut self, connection: &Connection, key: &GroupKey, floor: &Floor) -> rusqlite::Result<()> {
         let validator = require_registered(self.validators.get_mut(key))?;
         if validator.floor == *floor {

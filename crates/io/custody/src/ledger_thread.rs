@@ -88,8 +88,8 @@ struct LedgerThread<S: Store, F> {
     /// Each validator's *watermark*: the highest epochs and slot that the validator is known to have signed. When the ledger is reopened,
     /// these values are written back to it, in case the file has lost records.
     watermarks: BTreeMap<GroupKey, Watermark>,
-    /// For each validator, the highest epochs and slot that other processes have signed, such as an earlier run of this node. What this
-    /// process has permitted is not included.
+    /// For each validator, the highest source epoch, target epoch and block slot that were signed outside this process, for example before
+    /// a restart. This process's own signatures never raise these values.
     inherited: Inherited,
     /// The last epoch in which the key shares may sign, if a key ceremony has set one so that new shares can take over. It can be removed
     /// again if that ceremony is abandoned.
@@ -100,10 +100,10 @@ struct LedgerThread<S: Store, F> {
     /// In contrast, `promised_handover` holds the provisional last epoch that a key ceremony sets, which can be removed if the ceremony is
     /// abandoned.
     expiry: Option<Handover>,
-    /// The validators for which the slashing protection database was missing signatures that this node has made, and which have not been
-    /// reported to the caller yet. The next `fast_forward` call returns and clears them.
+    /// The validators whose slashing DB records turned out to be incomplete, held until the next `fast_forward` call returns them to its
+    /// caller.
     ///
-    /// Such a gap is found when a peer reports a signature that the database lacks, or when the file is reopened and turns out to be an
+    /// Records turn out to be incomplete when a peer has seen this node sign a message that the DB lacks, or when the reopened file is an
     /// older copy.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
@@ -207,8 +207,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns permission to sign the blocks and attestations in `request` that an earlier request has recorded in the slashing DB. This
-    /// method records nothing itself, so it leaves out unrecorded messages. It also leaves out slashed validators.
+    /// Returns permission to sign the blocks and attestations in `request`. The permission covers only messages that the slashing DB has
+    /// already recorded, and none for slashed validators. This method records nothing itself.
+    ///
+    /// A message that is not covered is no error. The call fails only if the DB is closed.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
@@ -216,13 +218,13 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 
     /// Brings the slashing DB up to date with what peers have seen this node sign. `seen` has each validator's highest signed source epoch,
-    /// target epoch and block slot. Values more than one epoch in the future are lowered to that limit.
+    /// target epoch and block slot. Each value is first capped at one epoch from now.
     ///
-    /// Returns the validators for which the DB was, or may be, out of date:
+    /// Returns two kinds of validator:
     ///
-    /// - `seen` is higher than the DB's records. The DB now refuses to sign at or below `seen`.
-    /// - The DB's highest source is more than one epoch below its highest target, so an earlier call may have raised only the target. The
-    ///   caller should check whether any peer has seen a higher source.
+    /// - Those for which the DB lacked a signature. The DB now refuses to sign at or below `seen`.
+    /// - Those whose highest source in the DB is more than one epoch below the highest target. That is unusual on a healthy chain, so the
+    ///   DB's source may be outdated. The caller should check whether any peer has seen a higher source.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -265,10 +267,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(reply)
     }
 
-    /// Permanently stops this node's key shares from signing blocks and attestations after epoch `requested`. Called once the cluster has
-    /// moved to a new cluster lock. A later call can only lower that epoch.
-    ///
-    /// `present` only supplies the number of slots per epoch.
+    /// Permanently stops this node's key shares from signing blocks and attestations after epoch `requested`. Call this when the cluster
+    /// has moved to a new cluster lock. If this method is called several times, the earliest epoch applies.
     fn expire(&mut self, requested: Epoch, present: Present) {
         let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
         // The ledger stores an expiry as a `Handover`.
@@ -300,8 +300,12 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Reopens the slashing DB's file, and writes back the highest signed epochs and slots that this thread remembers, in case the file has
-    /// lost them. The reopened DB also keeps treating this process's signatures separately from those made before it started.
+    /// Reopens the slashing DB's file. In case the file has lost records, writes back the highest signed epochs and slots that this thread
+    /// remembers.
+    ///
+    /// The reopened DB keeps `self.inherited` as its baseline: the highest values signed before this process began. The node detects lost
+    /// records by comparing that baseline with what peers have seen it sign. A baseline read from the file now would be too high. For
+    /// example, this process's record for epoch 11 would hide that epoch 10 is missing.
     fn reopen_and_restore(&mut self) -> Result<Ledger<S>, String> {
         let reopened = (self.reopen)().map_err(|error| error.to_string())?;
         // `inherited` is what the ledger held when this process started. The rollback check needs that state. The reopened ledger would
@@ -311,10 +315,12 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         self.restore(continued)
     }
 
-    /// Repairs a reopened slashing protection database, because its file may have been replaced by an older copy.
+    /// Repairs a reopened slashing protection database, whose file may have been replaced by an older copy. Writes back what this thread
+    /// remembers:
     ///
-    /// Writes back the highest epochs and slot that each validator has signed, which this thread remembers. Also writes back any last epoch
-    /// in which the key shares may sign, whether it is permanent (`expiry`) or can still be removed (`promised_handover`).
+    /// - The highest epochs and slot that each validator has signed.
+    /// - Any cutoff epoch after which the key shares must not sign. `promised_handover` is a cutoff that a key ceremony has set, and may
+    ///   still cancel. `expiry` is a permanent cutoff, set after the cluster has moved to a new lock.
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let watermarks: Vec<_> = self.watermarks.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&watermarks).map_err(|error| error.to_string())?;
@@ -345,10 +351,11 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// Caps `mark` at one epoch in the future. `mark` is a peer's report of the highest epochs and slot that this node has signed.
+/// Lowers any epoch or slot in `mark` that is more than one epoch in the future to that limit. `mark` is a peer's report of the highest
+/// epochs and slot that this node has signed.
 ///
-/// The ledger refuses to sign below the reported values, and never lowers them. So a value far in the future would stop the validator
-/// permanently. An honest peer's report is at most a few slots ahead, and is not affected.
+/// The slashing DB never again signs below the reported values. So without the cap, a false report far in the future would stop the
+/// validator permanently. An honest report is at most a few slots ahead of this node's clock, so the cap does not change it.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.

@@ -2,15 +2,16 @@
 //!
 //! How the parts fit together:
 //!
-//! - A `CustodyHandle` sends requests to `Custody`. That runs the `slashing::Ledger` on its own thread, which commits to a `SqliteStore`:
-//!   one file, with one disk sync per commit.
-//! - The `NodeKeyring` holds the key shares from the keystores, and makes the partial signatures. `Custody` lets it sign a block or an
-//!   attestation only if the ledger has recorded that message.
-//! - A `Signer`, either a remote signer or a local `Keyring`, takes its messages as a `SigningOrder`. Blocks and attestations need a
-//!   `SigningPermit` from the ledger. Exits, registrations and deposits need the operator's `Consent`. Other duty messages need neither.
-//! - `NodeShares` carries key shares to and from keystores, share bundles and a `KeyCeremony`. Until the keys exist, the ceremony's inputs
-//!   are kept in an encrypted `CeremonyJournal`.
-//! - `handover` executes a ceremony's commands to the ledger, which records the last epoch in which the old shares may sign.
+//! - `Custody` runs the ledger and signs with the node's key shares. Other code sends it requests through a `CustodyHandle`. `Custody`
+//!   signs a block or an attestation only if the ledger has recorded that message.
+//! - The ledger is a `slashing::Ledger` on its own thread. It commits to a `SqliteStore`: one file, with one disk sync per commit.
+//! - A `Keyring` holds decrypted keys and computes signatures. A `NodeKeyring` wraps a `Keyring` and hides its signing methods, so that the
+//!   shares in it can sign only through `Custody`.
+//! - A `Signer`, such as a remote signer, takes its messages as a `SigningOrder`. Blocks and attestations need a `SigningPermit` from the
+//!   ledger. Exits, registrations and deposits need the operator's `Consent`. Other duty messages need neither.
+//! - A `KeyCeremony` makes new key shares. Until the shares exist, the ceremony's inputs are kept in an encrypted `CeremonyJournal`. The
+//!   `handover` module lets a ceremony set the last epoch in which the old shares may sign.
+//! - `NodeShares` lets other crates move key shares between ceremonies, keystores and encrypted backups without seeing the secrets.
 //!
 //! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the signature arithmetic is
 //! in `bls`.

@@ -37,7 +37,7 @@ impl NodeKeyring {
         keystores.decrypt_into(&self.0, threads, added);
     }
 
-    /// Returns the validators whose key shares have not been added.
+    /// Returns the validators that this keyring was created for, but whose key shares have not been loaded into it yet.
     pub fn missing(&self) -> Vec<GroupKey> {
         self.0.missing()
     }

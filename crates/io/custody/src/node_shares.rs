@@ -32,8 +32,11 @@ impl From<Vec<SecretKey>> for NodeShares {
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {
-    /// Generates a *recovery key* pair. Peers store copies of this node's key shares, encrypted to the public key, so that a node restored
-    /// from a backup can recover its newer shares. Returns the public key, and the secret key as the bytes to write to a file.
+    /// Generates a *recovery key* pair for a backup. Returns the public key, and the secret key as the bytes of a file to put in the
+    /// backup.
+    ///
+    /// The node may get new key shares after the backup is made. Peers store copies of those shares, encrypted to the public key. A node
+    /// that is restored from the backup can then decrypt the copies with the secret key.
     pub fn new_recovery_key() -> (String, Zeroizing<Vec<u8>>) {
         let identity = Identity::generate();
         (identity.to_public().to_string(), identity.to_string().expose_secret().as_bytes().to_vec().into())

@@ -40,7 +40,11 @@ pub trait Signer: Send + Sync + fmt::Debug {
         self.sign(order)
     }
 
-    /// Signs like [`sign`](Signer::sign), but may return the results in several batches, so that none waits for a slow message.
+    /// Signs like [`sign`](Signer::sign), but may yield the results in several batches. Each result comes with its message's index in
+    /// `order`.
+    ///
+    /// If a remote signer is slow to respond for one message, the finished signatures then need not wait for it. The default implementation
+    /// yields a single batch.
     fn sign_in_batches(&self, order: SigningOrder) -> BoxStream<'_, Vec<NumberedSignature>> {
         let all_at_once = async { self.sign(order).await.into_iter().enumerate().collect() };
         Box::pin(futures::stream::once(all_at_once))
@@ -109,11 +113,12 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns this message in the form that the slashing DB checks: its public key, signing root, and slot or epochs. Only attestations
-    /// and full blocks have this form, and they are signed only if the slashing DB approves it.
+    /// Returns what the slashing DB needs in order to check an attestation or a full block: the public key, the signing root, and the
+    /// epochs or slot. Returns `None` for any other message.
     ///
-    /// Returns `None` for all other messages. That includes a [`Signed::BlockRoot`], because a block's slot cannot be checked from its root
-    /// alone. A bare block root still needs approval, so it is never signed.
+    /// `None` does not mean that the message is safe to sign. In particular, a [`Signed::BlockRoot`] is slashable, but yields `None`
+    /// because a block's slot cannot be verified from its root alone. The slashing DB thus cannot approve a bare block root, so it is never
+    /// signed.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -132,8 +137,8 @@ pub enum Message {
     /// A message for a validator duty, or a voluntary exit. Despite its name, [`Signed`] holds only the data to be signed, and no
     /// signature.
     Duty(Signed),
-    /// An execution payload that the proposer built itself. This variant holds the whole payload, because remote signers need it. `Duty`
-    /// with a [`Signed::Payload`] would hold only the payload's root.
+    /// An execution payload that the proposer built itself. Remote signers need the whole payload, so this variant is used instead of
+    /// `Message::Duty` with a [`Signed::Payload`], which holds only the payload's root.
     Payload(OwnPayload),
     /// A registration with builders.
     Registration(ValidatorRegistration),

@@ -1,20 +1,24 @@
-//! Signing a block or an attestation requires a [`SigningPermit`]. A key share gets one only after the slashing protection database has
-//! recorded the message on disk. Whole validator keys get theirs from `Keyring::permit_whole_keys` instead.
+//! The [`SigningPermit`], without which no block or attestation can be signed.
 //!
-//! The database's own result type, [`Permit`], is not enough to sign, because it may come from an in-memory database that loses its records
-//! at a restart.
+//! The slashing protection database approves messages by returning a [`Permit`]. But an in-memory database returns those too, and loses its
+//! records at a restart. So signers require a `SigningPermit`, which for key shares is issued only after the message is recorded on disk.
+//!
+//! Test networks also use validator keys that are not split into shares. For those keys, `Keyring::permit_whole_keys` accepts the approval
+//! of any database.
 
 use cluster::GroupKey;
 use slashing::{Item, Ledger, MemoryStore, Permit, Rejection, Request, Store};
 
 use crate::SqliteStore;
 
-/// Authorizes signing a list of blocks or attestations once. It cannot be cloned.
+/// Permission to sign a list of blocks or attestations. A `SigningPermit` cannot be cloned, so it can be used only once.
 ///
-/// A signing permit has two sources. For key shares, the source is [`LedgerStore::permit_to_sign`] on a ledger file. For whole keys, the
-/// source is [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys).
+/// To sign with key shares, get a `SigningPermit` from [`LedgerStore::permit_to_sign`], which covers only messages that the slashing DB has
+/// recorded on disk. To sign with the unsplit validator keys of a test network, use
+/// [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys).
 ///
-/// A plain [`Permit`] is not enough to sign, so this example does not compile:
+/// The slashing DB's own result, a [`Permit`], is not enough to sign. It might come from an in-memory DB, which loses its records at a
+/// restart. So this example does not compile:
 ///
 /// ```compile_fail,E0308
 /// fn sign(of_any_ledger: slashing::Permit, until: std::time::Instant) -> custody::SigningOrder {
@@ -29,10 +33,10 @@ pub struct SigningPermit {
 }
 
 impl SigningPermit {
-    /// Converts the slashing DB's verdicts, `permit`, into the permission that a signer requires.
+    /// Builds a `SigningPermit` for the messages that the slashing DB has approved in `permit`. The DB's rejections are copied unchanged.
     ///
-    /// The result allows signing a message only if the DB approved it and `may_sign` returns true for its validator. An in-memory DB always
-    /// returns false there, because it loses its records at a restart. The DB's rejections are copied unchanged.
+    /// An approved message is left out if `may_sign` returns false for its validator. For example, a caller whose DB is only in memory
+    /// passes a `may_sign` that is always false, because a restart would lose the records.
     pub(crate) fn new(permit: &Permit, may_sign: impl Fn(&GroupKey) -> bool) -> SigningPermit {
         let granted = permit.granted().iter().filter(|item| may_sign(&item.key)).copied().collect();
         SigningPermit { granted, refused: permit.refused().to_vec() }
@@ -49,12 +53,13 @@ impl SigningPermit {
     }
 }
 
-/// A storage backend for a node's slashing protection database. A backend should allow signing only if its records survive a restart.
+/// A storage backend for the slashing protection database that can also issue a `SigningPermit`. An implementation whose records do not
+/// survive a restart must issue permits that allow no signatures.
 pub trait LedgerStore: Store + Sized {
     /// Returns permission to sign those blocks and attestations in `request` that the slashing protection database has recorded on disk.
     ///
-    /// Call `Ledger::permit` first, to check and record the messages. Its result is not enough for signing, because it works with any
-    /// store, including one that loses its records at a restart.
+    /// Call `Ledger::permit` first, to check and record the messages. `Ledger::permit` succeeds even on an in-memory store, which loses its
+    /// records at a restart, so its result is not enough for signing. This method adds the guarantee that the records are durable.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`] if an earlier write failed and the database has not been reopened.

@@ -60,7 +60,8 @@ pub enum ReducedMessage {
 /// The result of signing one message (a [`ReducedMessage`]) with the key shares of one or more validators.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
-    /// The signing root hashed to the curve, if anything was signed.
+    /// The BLS hash-to-curve point of the message's signing root, or `None` if no key share signed. Hashing to the curve is slow, so the
+    /// point is returned for reuse when the partial signatures are combined.
     pub hashed: Option<Point>,
     /// For each requested validator, its partial signature as a BLS curve point, or the reason why it did not sign.
     pub each: Vec<Result<Point, Denial>>,
@@ -71,11 +72,10 @@ pub struct Signatures {
 pub enum Denial {
     /// The node has not loaded this validator's key share.
     NoShare,
-    /// The message is one of these:
+    /// A `Request::Sign` asked for a message that must not be signed:
     ///
     /// - A block or an attestation that the slashing protection database has not approved and recorded.
-    /// - An exit, a builder registration or a deposit. These need the operator's approval, so they cannot be signed through this kind of
-    ///   request.
+    /// - An exit, a builder registration or a deposit. These need the operator's approval, which `Request::Sign` does not carry.
     /// - A withdrawal credential change.
     NotPermitted,
 }

@@ -34,14 +34,15 @@ pub struct SecretShare {
 }
 
 impl ShareDirectory<'_> {
-    /// Decrypts all keystores and returns the secret shares that the lock lists. Use this when an operation needs the secrets themselves,
-    /// not just signatures.
+    /// Decrypts all keystores, and returns the secret key shares whose public keys are in `lock`. Use this when an operation needs the
+    /// secrets themselves, not just signatures.
     ///
-    /// A missing share alone is not an error, and neither is a keystore that the lock does not list.
+    /// The result may lack some validators' shares. A keystore whose key is not in `lock` is normally ignored.
     ///
     /// # Errors
     /// - A keystore cannot be opened.
-    /// - A share is missing, and there is also an unlisted keystore. The keystores then probably belong to another lock.
+    /// - One of the validators has no share, and one of the keystores is not in `lock`. Together, these two facts suggest that the
+    ///   keystores belong to another lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let found = KeystoreDirectory::read_strictly(self.path, self.passphrase)?;

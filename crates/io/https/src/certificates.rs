@@ -50,7 +50,10 @@ pub fn config_trusting(
     config_with(trusted, None)
 }
 
-/// Like [`config_trusting`], but trusts the system's root certificates. They are reloaded whenever a server's certificate is rejected.
+/// Starts a TLS client configuration that trusts the system's root certificates. Returns `None` if the system has no usable root
+/// certificate.
+///
+/// If a server's certificate fails verification, the root certificates are reloaded, and the check is repeated within the same handshake.
 pub fn config_trusting_system() -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
     config_with(system_certificates(), Some(reloaded_certificates))
 }
@@ -212,8 +215,11 @@ impl ServerCertVerifier for Servers {
     }
 }
 
-/// A TLS server's verifier of client certificates. It accepts a certificate that is signed by one in `trusted`. It also accepts one that is
-/// itself in `trusted`, if it is self-signed or marked as a CA.
+/// Verifies client certificates for a TLS server. A client certificate is accepted if a certificate in `trusted` has signed it, which
+/// includes a self-signed certificate that is in `trusted`.
+///
+/// WebPKI rejects any client certificate that is marked as a CA. This verifier makes an exception if that exact certificate is in
+/// `trusted`.
 #[derive(Debug)]
 struct Clients {
     trusted: Vec<CertificateDer<'static>>,

@@ -189,8 +189,11 @@ pub(crate) fn for_http() -> Resolver {
     HTTP.clone()
 }
 
-/// Waits for the first DNS lookup of the URL's host. Call this before starting a request's timeout, so that slow DNS does not look like a
-/// slow server. Only later lookups can fall back on cached addresses.
+/// Resolves the URL's host name for the first time, and waits up to `FIRST_LOOKUP_TIMEOUT` for the result. Returns at once if a lookup of
+/// that name has already ended.
+///
+/// When DNS is slow, a request falls back on the host's cached addresses. But the first lookup has nothing to fall back on, so its delay
+/// would look like a slow server. To avoid that, call this before starting the request's timeout.
 pub async fn await_first_lookup(url: &Url) {
     if let Some(name) = url.domain() {
         HTTP.await_first_lookup(name).await;

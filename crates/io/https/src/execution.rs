@@ -67,10 +67,10 @@ pub struct Receipt {
 }
 
 impl Rpc {
-    /// Calls a method whose result is a string.
+    /// Calls a JSON-RPC method that returns a string. The inner `Result` is the server's response: either that string, or a JSON-RPC error.
     ///
     /// # Errors
-    /// The server does not respond, or not with JSON-RPC.
+    /// The request fails, or the response is not JSON-RPC with a string or an error.
     pub async fn call(&self, method: &str, parameters: Value) -> Result<Result<String, RpcError>, Error> {
         let result = self.request(method, parameters, MAX_BYTES).await?;
         result.transpose().ok_or_else(|| self.failed(NO_JSON_RPC.to_owned()))

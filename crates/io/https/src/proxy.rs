@@ -20,8 +20,8 @@ static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
 /// Makes every [`outward_client`](crate::outward_client) created after this call use the proxies from the environment variables.
 ///
-/// It is not an error if no proxy variable is set. The node's config file may enable proxies while only its system service has the
-/// variables. Commands run from a shell read the same file, and must still work.
+/// Succeeds even if no proxy variable is set. An operator might enable proxies in the config file, but set the variables only for the
+/// system service that runs the node. Commands run from a shell read the same config file, and must still work without the variables.
 ///
 /// # Errors
 /// Fails if a variable holds an unusable proxy URL. The message never contains the URL.

@@ -48,8 +48,10 @@ pub fn system_certificates() -> Vec<CertificateDer<'static>> {
     }
 }
 
-/// Returns the files that a sandboxed process needs in order to reload the root certificates. It gets no access to certificate directories,
-/// because they may also hold private keys.
+/// Returns the paths of the CA bundle files from which a sandboxed process may reload the root certificates.
+///
+/// Certificate directories are left out, because they may also hold private keys. So the list is empty if `SSL_CERT_DIR` is set and
+/// `SSL_CERT_FILE` is not.
 pub fn certificate_bundles() -> Vec<PathBuf> {
     let has_directories = std::env::var_os("SSL_CERT_DIR").is_some_and(|list| !list.is_empty());
     match std::env::var_os("SSL_CERT_FILE") {

@@ -56,10 +56,10 @@ impl AddressBook {
         }
     }
 
-    /// Stores the addresses that a peer announced, replacing its previous announcement.
+    /// Stores the addresses that a peer announced, replacing its previous announcement. Keeps only TCP and QUIC addresses.
     ///
-    /// Only the peer itself can announce them, on an authenticated connection, and only TCP and QUIC addresses are kept. A dial to them
-    /// must authenticate the peer again.
+    /// The caller must have received the addresses from the peer itself, on an authenticated connection. The addresses are not verified
+    /// here, so any dial to them must authenticate the peer again.
     pub(crate) fn learn(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         let addresses =
             addresses.iter().filter(|address| is_dialable(address)).take(self.limit).map(without_identity);
@@ -123,8 +123,10 @@ impl AddressBook {
         self.avoided.iter().any(|(of, known, until)| *of == peer && *known == address && now < *until)
     }
 
-    /// Returns the peer's addresses to dial over `transport`, without duplicates and with configured ones first. A configured `host:port`
-    /// is used for both transports, because ENRs and invitations contain nothing more.
+    /// Returns the peer's addresses to dial over `transport`, without duplicates and with the configured addresses first.
+    ///
+    /// A configured TCP address is also tried over QUIC, with the same host and port. That is because such addresses come from ENRs and
+    /// invitations, which give only one `host:port` and no separate QUIC address.
     pub(crate) fn dialable(&mut self, peer: PeerIndex, transport: Transport, now: Instant) -> Vec<Multiaddr> {
         self.avoided.retain(|(.., until)| now < *until);
         let configured = self.configured.get(&peer).into_iter().flatten();

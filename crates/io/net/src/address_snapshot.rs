@@ -32,8 +32,8 @@ pub struct PeerAddresses {
     pub rendezvous_point: Option<RendezvousPoint>,
 }
 
-/// The address of a cluster peer that acts as a libp2p circuit relay, through which a node outside the cluster can connect. This node has
-/// dialled the address successfully.
+/// The address of a cluster peer that acts as a libp2p circuit relay. An outsider, such as an invited operator, can reach this node through
+/// that peer. This node has dialled the address successfully.
 #[derive(Clone, Debug)]
 pub struct RendezvousPoint {
     /// The relaying peer's multiaddr, ending in `/p2p/` and its peer ID.
@@ -42,7 +42,7 @@ pub struct RendezvousPoint {
     /// local port. A connection from this node's listen port does not prove that, because hole punching may have opened the peer's NAT for
     /// just that port.
     pub is_open: bool,
-    /// True if the address is a host name or a public IP address.
+    /// True if the relaying peer's `address` has a public IP address. A host name is assumed to be public, without being resolved.
     pub is_public: bool,
 }
 

@@ -36,8 +36,8 @@ pub use host::Host;
 
 /// The configuration of this node's libp2p networking for a key ceremony.
 pub struct Config {
-    /// The node's key, addresses and peers. Only the ceremony's participants are listed. So the peer indices may have gaps if the ceremony
-    /// changes a running cluster and some operators do not take part.
+    /// The node's key, addresses and peers. The peer list has only the ceremony's participants, and each keeps its operator index. So if
+    /// operator 2 of a running cluster does not take part, the indices may be 0, 1 and 3.
     pub host: HostConfig,
     /// The cluster definition's hash. Operators with a different hash are in a different ceremony.
     pub definition_hash: [u8; 32],
@@ -96,7 +96,7 @@ pub enum Event {
         peer: PeerIndex,
         /// The nickname that the peer's operator chose. May be empty.
         nickname: String,
-        /// The peer's protocol version.
+        /// The Charon release whose ceremony protocol the peer speaks, as reported by the peer.
         version: String,
     },
 }

@@ -26,8 +26,10 @@ pub enum Class {
     Registrations,
 }
 
-/// The name under which libp2p sees `charon/priority/2.0.0`, Charon's old name for its priority protocol. `/haron` is not a typo: libp2p
-/// requires a leading slash, so the transport swaps the `c` on the wire for a `/`, and back when sending.
+/// The name that libp2p uses internally for Charon's old priority protocol, which is `charon/priority/2.0.0` on the wire.
+///
+/// `/haron` is not a typo. libp2p requires a leading slash, so the transport turns the `c` into `/` when receiving, and the `/` into `c`
+/// when sending.
 pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
 /// The wire encoding in which a peer accepts consensus messages and partial signatures.
@@ -39,7 +41,8 @@ pub(crate) enum Encoding {
     Fast,
 }
 
-/// The protocols of shared streams, which carry many messages each, in order of preference. Only Phalanx supports them.
+/// The libp2p protocols that send many messages over one long-lived stream. The preferred protocol of each class comes first. Charon
+/// supports none of these protocols.
 const SHARED: [(Class, Encoding, &str); 4] = [
     (Class::Consensus, Encoding::Fast, "/phalanx/consensus/2.0.0"),
     (Class::Consensus, Encoding::Charon, "/phalanx/consensus/1.0.0"),

@@ -51,10 +51,13 @@ pub struct HostConfig {
     pub limits: Limits,
     /// Receives the peer ID of every inbound connection that is rejected for not being one of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// If set, this libp2p host talks to its peers over a named side channel on the connections of the cluster's running nodes. A key
-    /// ceremony can thus run while the nodes perform their duties.
+    /// If set, this host's streams carry the subprotocol's name, which keeps them apart from duty traffic. A key ceremony can thus run
+    /// while the nodes perform their duties.
     ///
-    /// `None` for a node's main host, which carries its duty messages, and for a host that is used while no node is running.
+    /// The streams use the running node's connections if the `Subprotocol` has a `carrier`. Without a `carrier`, this host opens its own
+    /// connections to the running nodes.
+    ///
+    /// `None` for a host whose streams need no such name, such as the node's main host.
     pub subprotocol: Option<Subprotocol>,
 }
 
@@ -104,11 +107,14 @@ impl Purpose {
         }
     }
 
-    /// Returns true if the peer's process is doing a job that is incompatible with ours, such as running a key ceremony while we run a
-    /// node. `Guest` and `Visit` exist to contact running nodes, so they are compatible with any of those.
+    /// Returns true if the remote Phalanx process has a purpose that is incompatible with `self`. For example, the remote process runs a
+    /// key ceremony while this one runs a node, or both run nodes but with different sets of key shares.
     ///
-    /// `protocol_version` comes from the peer's libp2p identify message, where Phalanx announces the job. Other software does not announce
-    /// it, so the result is then false.
+    /// Purposes normally have to be equal. The exceptions are `Guest` and `Visit`, the purposes of a host that contacts a cluster from
+    /// outside. These two also accept any running node.
+    ///
+    /// The remote process announces its purpose in `protocol_version`, a field of libp2p's identify message. Other software announces no
+    /// purpose, so the result is then false.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
         let runs_cluster = announced_shares(protocol_version).is_some();
         let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster;
@@ -122,11 +128,12 @@ impl Purpose {
 /// first 8 bytes of a hash of those shares when it connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherShares {
-    /// The peers whose announced hash of the cluster's public key shares differs from this node's, each with the first 8 bytes of that
-    /// hash. A peer is removed from this map once it connects with a matching hash.
+    /// The peers whose cluster lock lists different public key shares from this node's lock. Each value is the first 8 bytes of the peer's
+    /// hash of those shares. A peer is removed from this map once it connects with a matching hash.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// The peers that have run two nodes at once: one with the same set of key shares as this node, and one with another set. An operator
-    /// may do this after a resharing. Each value identifies the other set by the first 8 bytes of the hash of its public keys.
+    /// The peers that have been seen running two nodes side by side, as an operator may do after a resharing. One node's cluster lock lists
+    /// the same public key shares as this node's lock, and the other node's lock does not. Each value is the first 8 bytes of the hash of
+    /// the differing shares.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 
@@ -163,6 +170,7 @@ pub struct NodeInfo {
     pub nickname: String,
     /// Whether this node requests blocks from builders.
     pub builder_api: bool,
-    /// True if the operator has not set `builder_api`, so this node follows its peers' setting.
+    /// True if the operator has not set `builder_api`, so this node follows the cluster. The node then enables builders once more than half
+    /// of all operators have explicitly enabled them.
     pub follows_on_builders: bool,
 }

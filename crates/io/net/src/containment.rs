@@ -1,7 +1,8 @@
-//! Panic containment: marks the work in which a panic only loses one message, stream or connection.
+//! Keeps a panic in code that handles network input from stopping the node.
 //!
-//! A node exits when one of its tasks panics. A peer or relay that can make a decoder or library panic must not be able to stop the node,
-//! so all code that handles their bytes runs contained.
+//! A panic normally ends the process. But a peer or relay might send bytes that make a decoder or library panic. So all code that handles
+//! such bytes runs inside one of this module's wrappers. The wrapper sets a task-local flag, which tells the panic hook not to exit. The
+//! panic is then caught, and costs only one message, stream or connection.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

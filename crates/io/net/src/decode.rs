@@ -28,14 +28,13 @@ pub(crate) struct Decoder {
     limiters: BTreeMap<(PeerIndex, Class), Arc<Mutex<RateLimiter>>>,
 }
 
-/// How many requests per second one peer may send, of each of two kinds:
+/// How many requests per second one peer may send on average, in bursts of up to `QUERY_BURST`. The limit applies separately to two kinds
+/// of request, and is low because their responses are expensive:
 ///
-/// - Queries for what this node has seen the peer sign, which detect an outdated slashing DB. An honest peer sends one per second while it
-///   starts.
-/// - Exchanges of supported versions and protocols (Charon's priority protocol). An honest peer sends one per epoch.
-///
-/// `QUERY_BURST` is how many it may send at once. The limit is low because a response costs more than its request: it lists all validators,
-/// or is signed.
+/// - A query for what this node has seen the peer sign. The response lists all validators. An honest peer sends one query per second during
+///   startup, to detect an outdated slashing DB.
+/// - An exchange of supported versions and protocols (Charon's priority protocol). The response has to be signed. An honest peer starts one
+///   exchange per epoch.
 const QUERIES_PER_SECOND: u32 = 4;
 const QUERY_BURST: u32 = 32;
 

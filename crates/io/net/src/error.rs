@@ -27,7 +27,7 @@ pub enum Error {
         "the node key does not match peer {0} in the cluster lock; use the key that the cluster was created with"
     )]
     ForeignKey(PeerIndex),
-    /// The limits contradict each other.
+    /// The host's `Limits` are unusable, for example because a stream limit is zero. The string states the rule that they break.
     #[error("limits: {0}")]
     Limits(&'static str),
     /// Another program is already listening on the address.
@@ -44,8 +44,8 @@ pub enum Error {
         /// The operating system's error message.
         reason: String,
     },
-    /// A named group of streams for a task such as a key ceremony (a subprotocol) could not be set up on the node's connections. The string
-    /// gives the reason, such as a name that is already in use.
+    /// A task such as a key ceremony could not start using the running node's connections. The string gives the reason, for example that
+    /// the task's `Subprotocol` name is already in use.
     #[error("cannot open a channel to the peers: {0}")]
     Subprotocol(&'static str),
     /// The secure transport could not be set up.

@@ -35,7 +35,7 @@ pub enum PeerFault {
     Entry {
         /// The kind of message that contained the rejected entry.
         class: Class,
-        /// Identifies the rejected partial signature by its validator's public key, as the peer sent it but truncated for display.
+        /// The validator public key that the peer sent with the rejected partial signature. The key is truncated for display.
         entry: String,
         /// Why the partial signature was rejected.
         reject: Reject,

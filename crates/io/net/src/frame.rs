@@ -62,7 +62,8 @@ impl Frame {
     }
 }
 
-/// Limits the bytes of inbound frames that one peer occupies at once.
+/// Limits the memory that this node spends on buffering one peer's inbound frames. If a frame does not fit, reading waits until earlier
+/// frames have been released.
 #[derive(Clone)]
 pub(crate) struct Budget(Arc<Semaphore>);
 

@@ -24,7 +24,9 @@ use tokio::time::Instant;
 use crate::gate::ip;
 use crate::limits::Limits;
 
-/// How many addresses to remember per peer, out of those from which it has authenticated.
+/// How many IP addresses this node remembers for each peer. An address is remembered once the peer has authenticated from it.
+///
+/// When too many handshakes are pending, those from unknown addresses are evicted before those from remembered addresses.
 const PROVED_ADDRESSES: usize = 4;
 
 /// Minimum interval between warnings about dropped handshakes.

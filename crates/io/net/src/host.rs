@@ -271,8 +271,10 @@ impl Host {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the latest slot in which this node failed to sign and whose warning the operator has dismissed with `phalanx status --dismiss`.
-    /// Pass `None` if there is no such slot. The slot is reported to peers, so that they dismiss their own warnings about that failure.
+    /// Tells the peers that the operator has dismissed a warning about a signing failure, with `phalanx status --dismiss`. The peers then
+    /// treat the failure as repaired, and dismiss their own warnings about it.
+    ///
+    /// `slot` is the slot of the latest dismissed failure, or `None` if there is none.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }

@@ -6,7 +6,7 @@
 //! This module's `Host` also carries queries and responses between running nodes. It then runs in a [`Subprotocol`](crate::Subprotocol), a
 //! side channel on the nodes' existing connections.
 //!
-//! **Never here:** the content of queries and responses (`setup`).
+//! **Never here:** the content of queries and responses, which the `setup` crate defines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,12 +38,13 @@ const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 /// The size limits for queries and responses while joining a new cluster. A query is small: it holds a node record and a few network
 /// addresses. A response can be large: the Ethereum addresses for 65,536 validators take half of its limit.
 const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 16 << 20 };
-/// Sets the limit on bytes buffered for one peer's incoming requests (`Query`): there is room for this many requests of the maximum size.
+/// How many incoming queries of the maximum size can be buffered for one peer. The limit is enforced in bytes, so more queries fit if they
+/// are smaller.
 const PARALLEL: usize = 8;
 /// Timeout for one request and its response, such as an invited operator's request to the creator of a new cluster.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The rate limit on one peer's requests, such as an invited operator's requests to the creator of a new cluster: `PER_SECOND` on average,
-/// and up to `BURST` at once.
+/// How many requests (`Query`) this node handles per second from each peer, on average. A peer may send up to `BURST` requests at once.
+/// Requests above the limit are delayed.
 const PER_SECOND: u32 = 5;
 const BURST: u32 = 20;
 /// Maximum number of requests from peers (`Query`) that have been received and are waiting to be handled.

@@ -22,8 +22,12 @@ pub(crate) struct Opened<E> {
     pub(crate) busy: Vec<Multiaddr>,
 }
 
-/// Listens on `addresses`. Where the machine allows it, also listens for QUIC on the port of each non-loopback TCP address, and on both
-/// IPv4 and IPv6 for a wildcard TCP address. Adds no combination of transport and IP version that `addresses` already has.
+/// Listens on `addresses`, and also on these extra addresses where the machine allows it:
+///
+/// - Each non-loopback TCP address gets a QUIC listener on the same port.
+/// - A wildcard TCP address gets TCP and QUIC listeners for both IPv4 and IPv6.
+///
+/// An extra address is skipped if `addresses` already has the same transport and IP version, on any port.
 pub(crate) async fn listen<B: NetworkBehaviour>(
     swarm: &mut Swarm<B>,
     addresses: &[Multiaddr],

@@ -1,7 +1,8 @@
-//! Port mapping: requests that the home router forward the node's port to this machine (docs/operate/network.md).
+//! Port mapping: asks the home router to forward the node's port to this machine (docs/operate/network.md).
 //!
 //! Requests go only to this machine's gateway, and no response can redirect them to another machine. The work runs on its own thread, so a
-//! slow router delays no duty. The thread also keeps one mapping alive while cluster setup starts and stops several libp2p hosts.
+//! slow router delays no duty. The thread is independent of any libp2p host. So one mapping can last through cluster setup, in which
+//! joining and the key ceremony each have their own host.
 
 mod gateway;
 mod mapper;
@@ -99,8 +100,9 @@ impl PortMapping {
     /// Starts asking the router to forward the node's P2P port, taken from `listen`, to this machine. Sends nothing if `listen` is empty or
     /// has only loopback addresses.
     ///
-    /// Call this before libp2p starts listening. The UDP port of the same number, which the node adds for QUIC, is forwarded only if it is
-    /// still free. Once libp2p has bound that port, it looks as if another program were using it.
+    /// Call this before libp2p starts listening. The node also wants the UDP port of the same number for QUIC, but this function skips that
+    /// port if it is already bound on this machine. The check cannot tell libp2p's own socket from another program's, so a later call would
+    /// leave QUIC without a mapping.
     pub fn start(listen: &[Multiaddr]) -> PortMapping {
         let all =
             listen.iter().cloned().chain(extras(listen).into_iter().filter(|extra| try_port(extra).is_ok()));

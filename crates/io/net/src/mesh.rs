@@ -67,7 +67,8 @@ pub(crate) struct Mesh {
 /// If a channel is full, the sender waits, except that two kinds of message are dropped:
 ///
 /// - dial requests;
-/// - reports that a dial reached another process with the peer's ID, such as its node instead of its key ceremony (`Mesh::other_programs`).
+/// - reports that a connection has reached the wrong one of a peer's programs (`Mesh::other_programs`). An operator's node and key ceremony
+///   use the same peer ID, so a dial meant for the ceremony can reach the node.
 const REQUESTS: usize = 16;
 
 /// Keeps all peers connected until shutdown. Starts a new libp2p swarm, unless `host.subprotocol` supplies the connections of a node that
@@ -153,7 +154,8 @@ async fn open_subprotocol(
     })
 }
 
-/// Listens, and dials all peers.
+/// Starts libp2p on the listen addresses in `host`, and spawns a task that dials all peers. Returns a handle to this network, without
+/// waiting for any peer to connect.
 async fn connect(
     (host, peer_map): (&HostConfig, Arc<PeerMap>),
     software: Software<'_>,

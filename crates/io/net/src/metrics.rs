@@ -223,7 +223,8 @@ impl Metrics {
         to.register("p2p_peer_faults", "Messages from a peer that were rejected", m.faults);
     }
 
-    /// Creates the metrics of all peers before they connect.
+    /// Initialises the per-peer gauges, so that a peer shows up in the metrics even before it connects. Exports every node's peer index,
+    /// and sets each other node's `ping_success` to 0.
     pub(crate) fn init_peers(&self, peer_map: &PeerMap) {
         for peer in peer_map.all() {
             let label = Peer { peer: peer_map.name(peer).to_owned() };

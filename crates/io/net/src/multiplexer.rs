@@ -23,8 +23,10 @@ use self::quota::Share;
 pub(crate) use self::quota::{Quota, Quotas, Window};
 use self::unread::{Metered, Stream};
 
-/// How many bytes the receive windows of a connection's streams may grow in total, beyond the initial 256 KiB of each. This is enough for
-/// 500 Mbit/s at a 130 ms round trip. It is half of the default limit on the data buffered for one peer (`Limits::unread_per_peer`).
+/// The number of bytes by which all of a connection's receive windows together may grow. Each stream's window starts at 256 KiB.
+///
+/// 8 MiB is enough for 500 Mbit/s at a 130 ms round trip. It also stays well within the default limit of 16 MiB on the data buffered for
+/// one peer (`Limits::unread_per_peer`).
 const WINDOW_GROWTH: usize = 8 << 20;
 
 /// Maximum number of inbound streams that libp2p has not accepted yet. Further ones are reset.

@@ -14,8 +14,9 @@ use crate::frame::Frame;
 pub(crate) enum Content {
     /// A QBFT consensus message, which refers to a proposed value by hash.
     ///
-    /// Charon's wire format always attaches the full value, and those of the earlier messages that justify this one. Phalanx's own format
-    /// (`Encoding::Fast`) attaches only the message's own value, and only if `sends_value` is set.
+    /// The two wire formats differ in which values they attach. Charon's format always attaches this message's value, and the values of the
+    /// earlier messages that justify it. Phalanx's own format (`Encoding::Fast`) attaches only this message's value, and only if
+    /// `sends_value` is set.
     Vote {
         message: ConsensusMessage,
         sends_value: bool,
@@ -37,7 +38,8 @@ struct Shared {
     in_fast: OnceLock<Frame>,
 }
 
-/// A rough size in bytes of a signed consensus message or a partial signature in Charon's encoding.
+/// The assumed size in bytes of one signed item in Charon's encoding, such as a consensus vote or a partial signature. Used to estimate how
+/// large a message will be before serialising it.
 const ENTRY_BYTES: usize = 400;
 
 /// The estimated message size, in bytes, from which serialising to Charon's wire format runs on a blocking thread, so that it does not
@@ -50,8 +52,8 @@ impl Outgoing {
         Outgoing(Arc::new(Shared { content, weight, in_charon: OnceLock::new(), in_fast: OnceLock::new() }))
     }
 
-    /// Returns the message's approximate size in bytes. The estimate applies both to the message in memory and to the larger of its two
-    /// wire encodings (Charon's, or Phalanx's fast encoding).
+    /// Returns a rough size of the message in bytes: the size of any values or blocks in it, plus a fixed amount per signed entry. This one
+    /// estimate stands for both the memory that the message occupies and its largest size on the wire.
     pub(crate) fn weight(&self) -> usize {
         self.0.weight
     }
@@ -78,9 +80,12 @@ impl Outgoing {
             }
     }
 
-    /// Returns the message encoded and length-prefixed for sending, or `None` if encoding is slow enough to delay other messages. That is
-    /// the case for an execution payload, and for a message of at least `HEAVY` bytes in Charon's encoding. The message must be
-    /// representable in `encoding`.
+    /// Returns the message serialised in the wire format `encoding`, with a length prefix. The message must be representable in that
+    /// format.
+    ///
+    /// Returns `None` if serialising would take long enough to delay other messages. The caller should then send the message separately, on
+    /// a stream of its own. This happens for an execution payload, and when `encoding` is Charon's format and the message's `weight` is at
+    /// least `HEAVY`.
     pub(crate) fn quick_frame(&self, encoding: Encoding) -> Option<Frame> {
         let is_slow = match (&self.0.content, encoding) {
             // Taking out the blobs decodes and hashes the block again.

@@ -100,7 +100,8 @@ impl PeerMap {
         self.nicknames.lock().insert(peer, nickname.to_owned());
     }
 
-    /// Returns a peer's human-readable label: its operator number, its nickname and its name in metrics.
+    /// Returns a label that identifies a peer to a human reader, such as `operator 2 (Zoë, iron-horse)`. In this example, `Zoë` is the
+    /// nickname that the peer reported, and `iron-horse` is the name that metrics use for the peer.
     pub(crate) fn operator(&self, peer: PeerIndex) -> String {
         let nickname = self.nicknames.lock().get(&peer).cloned().unwrap_or_default();
         OperatorName::at(peer.0).nickname(&nickname).peer_name(self.name(peer)).to_string()

@@ -71,8 +71,9 @@ impl MessageReceiver {
     /// Reads and handles the messages on a shared stream, which is a long-lived stream that carries many small messages. Handling them one
     /// at a time slows down a peer that sends too many.
     ///
-    /// With `Encoding::Fast`, a peer may also open a stream for a single large message. So the first message has a higher size limit, and a
-    /// large message ends the stream.
+    /// In Phalanx's own wire format (`Encoding::Fast`), a peer may also open a stream for a single large message. That stream looks like a
+    /// shared stream until its first message arrives. So in this format the first message may be large. If it is, this method handles it
+    /// and then closes the stream normally.
     async fn handle_all(
         &self,
         from: PeerIndex,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 pub(crate) struct Redial<K> {
     first: Duration,
     cap: Duration,
-    /// Connections shorter than this do not reset the backoff.
+    /// How long a connection must last to reset the redial backoff.
     lasting: Duration,
     jitter_seed: u64,
     /// A lower cap on the backoff during startup, as `(until, cap)`. Before the instant `until`, this cap applies instead of the normal
@@ -43,7 +43,8 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         }
     }
 
-    /// Limits the backoff to `cap` for a start-up period that ends at `until`. The backoff only starts to grow after that period.
+    /// Sets a start-up period of fast redials that ends at `until`. During that period, failed dials do not increase the backoff, and the
+    /// backoff is at most `cap`.
     pub(crate) fn eager(self, until: Instant, cap: Duration) -> Redial<K> {
         Redial { eager: Some((until, cap)), ..self }
     }

@@ -84,8 +84,8 @@ struct Behaviour {
     ping: ping::Behaviour,
 }
 
-/// Maximum streams on one connection to this relay. It allows one for each connection that is relayed over it, plus some for requests to
-/// the relay itself.
+/// The maximum number of streams on one node's connection to this relay. Each of the node's relayed circuits takes one stream, and a node
+/// may have 32 circuits by default. The remaining streams are for requests to the relay itself.
 const STREAMS_PER_CONNECTION: usize = 64;
 /// Maximum inbound streams per connection that are still negotiating their protocol.
 const NEGOTIATING_STREAMS: usize = 8;

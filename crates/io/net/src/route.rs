@@ -52,7 +52,11 @@ impl Exposure {
     }
 }
 
-/// Returns the addresses of the interfaces that outgoing traffic uses, for each IP version. `sources` are that traffic's source addresses.
+/// Returns all addresses of the network interfaces that carry outgoing traffic. `sources` holds the source addresses of that traffic, and
+/// serves to identify the interfaces.
+///
+/// The IP versions are treated separately. For example, if `sources` has just one IPv6 address of `eth0`, the result has all IPv6 addresses
+/// of `eth0`, but no IPv4 address.
 fn on_the_way_out(interfaces: &[(&str, IpAddr)], sources: &[IpAddr]) -> Vec<IpAddr> {
     let is_way_out = |name: &str, ip: &IpAddr| {
         let mut of_version = sources.iter().filter(|source| source.is_ipv4() == ip.is_ipv4());

@@ -25,8 +25,8 @@ use crate::ticket_lock::{LockTicket, TicketLock};
 
 /// The maximum number of attempts to send a message. Retrying is safe, because peers ignore duplicates.
 ///
-/// There is no limit if the peer responds that it does not support one of Charon's libp2p protocols. A Charon node does that while it is
-/// still starting, so the message is retried until it expires.
+/// A Charon node that is still starting accepts connections, but rejects its own libp2p protocols as unsupported. So if a peer rejects the
+/// Charon protocol that a message uses, this limit does not apply. The message is retried until it expires.
 const ATTEMPTS: usize = 3;
 
 /// The delay before resending a message to a peer that is still starting.
@@ -191,11 +191,11 @@ impl PeerSender {
         Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
-    /// Returns the message's place in the queue of large messages, which are written one at a time, or `None` if it need not wait.
+    /// Returns the message's place in the queue of large messages, which are written one at a time, or `None` if the message need not wait.
     ///
-    /// The queue stops a consensus vote from overtaking its proposal. Only Charon's wire format needs it, because each vote there repeats
-    /// the whole proposed value. In Phalanx's own format (`Encoding::Fast`), votes are small, and a queue would only delay proposals behind
-    /// other large messages.
+    /// Only Charon's wire format uses the queue. In that format each consensus vote repeats the whole proposed value. Without the queue,
+    /// these large votes would compete with the proposal for bandwidth, and could arrive before it. In Phalanx's own format
+    /// (`Encoding::Fast`), votes are too small to hold up a proposal, and a queue would only delay proposals behind other large messages.
     fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
         self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }

@@ -82,10 +82,11 @@ impl SharedStream {
         }
     }
 
-    /// Records the result of an attempt to open a shared stream to the peer.
+    /// Records the result of an attempt to open the long-lived stream that carries many small messages to the peer. `Ok(None)` means that
+    /// the peer needs a new stream for each message. An error schedules another attempt.
     ///
-    /// Returns the messages that were recently written to the previous stream, for resending. They may have been lost when that stream
-    /// broke.
+    /// Whatever the result, returns the messages that were recently written to the previous stream. The caller must resend them, because
+    /// they may have been lost when that stream broke.
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
@@ -106,9 +107,11 @@ impl SharedStream {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Handles a message that exists only in Phalanx's wire format, while Charon's format is being used for this peer. If the format has
-    /// not been negotiated yet, keeps the message until after the next attempt to negotiate it. Otherwise the peer accepts only Charon's
-    /// format, so the message is dropped.
+    /// Keeps or drops a message that cannot be sent now, because Charon's wire format cannot represent it.
+    ///
+    /// Until a format has been negotiated with the peer, Charon's is assumed. The peer may yet turn out to accept Phalanx's format, so the
+    /// message is kept until after the next attempt to negotiate. If the negotiation has already settled on Charon's format, the message is
+    /// dropped.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());

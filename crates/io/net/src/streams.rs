@@ -89,8 +89,10 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// Returns a handle that opens streams to `peers` over the same connections, but for a separate task such as a key ceremony. Each
-    /// stream is labelled with `name`, the name of that task's subprotocol. `deadline` is how long a peer has to accept a stream.
+    /// Returns a `Control` that opens streams to `peers` for the subprotocol `name`. `deadline` is how long a peer has to accept a stream.
+    ///
+    /// A subprotocol lets a task such as a key ceremony use the node's existing connections. Each of the task's streams starts by sending
+    /// `name`, so that the peer can route the stream to its own instance of that task.
     pub(crate) fn in_subprotocol(
         &self,
         name: &str,
@@ -100,10 +102,10 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams may use a *recovery link* if a peer has no regular connection.
+    /// Sets whether this `Control` may open streams on a *recovery link*, if the peer has no regular connection.
     ///
-    /// A recovery link connects two nodes whose key shares differ because one missed a resharing. Its streams only serve to tell the
-    /// outdated node that its shares have been replaced.
+    /// A recovery link is a connection between two nodes, one of which has missed a resharing. Such a link must not carry duty traffic.
+    /// Enable this option only for the protocol that helps the outdated node catch up.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
@@ -113,8 +115,7 @@ impl Control {
     /// If `protocols` has only one entry, the call does not wait for the peer to accept it, which saves a round trip. A rejection then only
     /// shows up when the stream is read.
     ///
-    /// That shortcut does not apply to a `Control` from `in_subprotocol`, which lets a task such as a key ceremony share the node's
-    /// connections. It sends the subprotocol's name, and waits for the peer to accept or reject the stream.
+    /// However, if this `Control` was created by `in_subprotocol`, the call always waits for the peer to accept or reject the stream.
     pub(crate) async fn open(
         &self,
         peer: PeerId,
@@ -183,8 +184,8 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// For each peer whose key shares are older or newer than this node's, the connection to it. One of the two nodes has missed a
-    /// resharing, and the connection serves only to tell it so.
+    /// Each peer's *recovery link*: a connection to a node whose set of key shares is older or newer than this node's. The link serves only
+    /// to let the outdated node learn that it has missed a resharing.
     ///
     /// The same peer ID can also have a normal connection, if its operator runs both an old and a new node.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
@@ -250,8 +251,10 @@ impl Behaviour {
         };
     }
 
-    /// Sets the connection to use for a peer whose key shares are older or newer than this node's. One of the two nodes has missed a
-    /// resharing, and this *recovery link* serves only to tell it so. `None` clears the choice.
+    /// Sets the connection to use as the peer's *recovery link*. `None` clears the choice.
+    ///
+    /// A recovery link connects two nodes from before and after a resharing. It serves only to let the outdated node learn from the other
+    /// node that its key shares have been replaced.
     pub(crate) fn choose_recovery_link(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
             Some(connection) => self.recovery_links.insert(peer, connection),

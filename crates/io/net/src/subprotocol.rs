@@ -32,10 +32,11 @@ const MAX_NAME: usize = 80;
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// A handle to the running node's networking, whose identity key and libp2p connections are then reused. In that case, `listen`,
-    /// `external`, `relays` and `refused` in the accompanying `HostConfig` are ignored.
+    /// The running node whose identity key and libp2p connections this subprotocol uses. If set, the subprotocol's host ignores `listen`,
+    /// `external`, `relays` and `refused` in its `HostConfig`.
     ///
-    /// If `None`, new connections are opened. This is for an operator who is joining the cluster, and has no running node yet.
+    /// If `None`, the subprotocol's host opens its own connections. For example, an operator who is joining the cluster has no running node
+    /// yet.
     pub carrier: Option<Carrier>,
 }
 
@@ -86,10 +87,10 @@ pub(crate) struct Opening {
     /// Whether this subprotocol also reaches peers with mismatched key shares, which happens when one side has missed a resharing. See
     /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
-    /// Publishes which peers are currently connected. The key is the peer's index in this struct's `peers` field. The value is a session
-    /// number, which changes whenever that peer reconnects, so that watchers can detect a reconnect.
+    /// Publishes which peers are currently connected. The key is the index that this subprotocol gives the peer in `peers`, which may
+    /// differ from the peer's index in the cluster. The value is a session number, which changes whenever the peer reconnects.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
-    /// Cancelling this token closes the subprotocol, the named group of streams that this struct describes.
+    /// Cancelling this token closes the subprotocol, so that its task can no longer use the node's connections.
     pub(crate) shutdown: CancellationToken,
 }
 

@@ -27,7 +27,8 @@ const CONNECTIONS: usize = 2;
 const PER_SECOND: u32 = 1;
 const BURST: u32 = 8;
 
-/// The peer IDs that may connect to a host briefly to send queries, with their rate limits and connections. Clones share the state.
+/// The peer IDs of *visitors*: nodes that may connect to this node briefly, to ask whether their cluster lock has been replaced. Also
+/// tracks each visitor's rate limit and connections. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Visitors(Arc<Mutex<BTreeMap<PeerId, Visitor>>>);
 

@@ -31,17 +31,16 @@ pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process suspends itself.
+/// The interval at which the parent of a sandboxed process must send a heartbeat with [`send_pulse`]. On Linux, the sandboxed process
+/// suspends itself after missing several heartbeats in a row.
 pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Does nothing, because this system does not support sandboxing. On Linux, this sends a heartbeat (the pulse) to a sandboxed child
 /// process.
 pub fn send_pulse(_child: u32) {}
 
-/// Always fails, because this system does not support sandboxing.
-///
-/// On Linux, this starts a thread that suspends the sandboxed process while its parent is suspended, for example by Ctrl-Z. The thread
-/// detects that by the absence of the parent's regular `SIGCONT` (the pulse).
+/// Always fails, because this system does not support sandboxing. This is a stub for the Linux function that suspends a sandboxed process
+/// while its parent is suspended.
 pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())
 }

@@ -7,7 +7,7 @@ pub enum Right {
     Read,
     /// The sandboxed process may create a directory at this path, and list its entries.
     Directory,
-    /// Read and delete the file, but never create or change it.
+    /// The sandboxed process may read and delete the file, but may not create or change it.
     Delete,
     /// Create the file and open it for appending, but never read it.
     Append,

@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use parking_lot::RwLock;
 
-/// The name for an external validator client in messages to the operator. If none of the node's own signers has ever held a validator's key
-/// share, the messages list this client among the possible holders.
+/// How messages to the operator refer to an external validator client.
+///
+/// If the node has never found a key share in its keystores or at a remote signer, it cannot know where the share belongs. So its message
+/// lists the validator client as one possible place, whether or not the operator runs one.
 pub const VALIDATOR_CLIENT: &str = "the validator client";
 
 /// Maps each validator to the signers that hold its key share. A signer is identified by its position in the order of preference.
@@ -26,8 +28,10 @@ impl Assignment {
         Assignment { names, holders: RwLock::default(), last: RwLock::default() }
     }
 
-    /// Rebuilds the map from validators to the signers that hold their key shares. `validators_of(i)` must return the validators whose
-    /// shares the `i`th signer holds, in the order given to `new`.
+    /// Rebuilds the map from validators to the signers that hold their key shares.
+    ///
+    /// `validators_of(i)` must return the validators whose key shares signer `i` holds. Signers are numbered in the order in which they
+    /// were passed to `new`.
     pub fn update(&self, validators_of: impl Fn(usize) -> BTreeSet<GroupKey>) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
         let mut last = self.last.write();
@@ -66,8 +70,10 @@ impl Assignment {
             .any(|holders| holders.iter().all(|position| names.contains(&self.names[*position])))
     }
 
-    /// Returns the name of the signer that last held the validator's key share, for messages to the operator. If no signer has ever held
-    /// it, the right one is unknown. The result then names all signers and the validator client, joined with "or".
+    /// Returns the name of the signer that last held the validator's key share, for messages to the operator.
+    ///
+    /// If no signer has ever held the share, the node cannot know where the operator meant to put it. The share could also belong in an
+    /// external validator client. So the result then names every signer and the validator client, joined with "or".
     pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().get(key) {
             return self.names[*position].clone();

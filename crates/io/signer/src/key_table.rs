@@ -29,8 +29,11 @@ const MOST_DECODED: usize = 4_096;
 pub struct KeyTable {
     threshold: u8,
     validators: BTreeMap<GroupKey, StoredKeys>,
-    /// This node's partial signatures that it has created or verified, cached as decoded curve points. The cache speeds up combining them
-    /// with the peers' partial signatures, where decoding is much of the cost. Being in the cache does not imply that a signature is valid.
+    /// Partial signatures that this node has created or verified, cached as decoded curve points. Decoding is much of the cost of combining
+    /// partial signatures, so the cache speeds that up.
+    ///
+    /// A cache hit must not replace verification. Entries are looked up by the signature's bytes alone, so an entry may be for another
+    /// message or key share.
     decoded: Mutex<BTreeMap<SignatureBytes, Decoded>>,
     /// Signatures that this process has just created, with key shares that were checked against the lock. They need no verification.
     own: Mutex<BTreeSet<TrustedSignature>>,
@@ -49,7 +52,8 @@ struct StoredKeys {
     decoded: OnceLock<Option<ValidatorKeys>>,
 }
 
-/// A decoded signature, cached together with its hashed message.
+/// A partial signature, decoded from its bytes into a curve point, together with its hashed message. Both are cached so that combining
+/// partial signatures need not compute them again.
 #[derive(Debug)]
 struct Decoded {
     signature: Signature,
@@ -126,10 +130,12 @@ impl KeyTable {
         }
     }
 
-    /// Caches a partial signature that this node has just created with `share`, and returns its bytes.
+    /// Caches a partial signature that this node has just created, and returns the signature's bytes. `share` is the index of the key share
+    /// that signed.
     ///
-    /// This saves decoding the signature and hashing its message to the curve again. It also lets `verify` accept the signature once
-    /// without the BLS check, which costs more than signing (see [`trust`](KeyTable::trust)).
+    /// When the signature is later combined with the peers' signatures, the cache saves decoding it and hashing its message to the curve.
+    /// The next `verify` of this signature also skips the BLS check, which costs more than signing (see [`trust`](KeyTable::trust)). Any
+    /// later `verify` checks the signature normally.
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,

@@ -61,8 +61,9 @@ pub struct RemoteSigner {
     verifies: bool,
 }
 
-/// The cluster's validators that the remote signer's latest key list covers, grouped by whether the signer holds this node's key share or
-/// the whole validator key. The previous list's result is kept too, because a signer briefly lists no keys while it reloads them.
+/// The cluster's validators for which the remote signer has listed a key: either this node's key share, or the validator's whole key.
+///
+/// A signer briefly lists no keys while it reloads them. So a share counts as held if it was in either of the signer's last two key lists.
 #[derive(Debug, Default)]
 struct Listed {
     shares: BTreeSet<GroupKey>,
@@ -129,11 +130,12 @@ impl RemoteSigner {
     }
 
     /// Fetches the signer's key list. Call this regularly, because a restarted signer may have different keys, and certificates get
-    /// renewed. While the signer is unresponsive, its last list stays in effect.
+    /// renewed.
     ///
     /// # Errors
-    /// Fails if the keys cannot be listed, or if the signer holds a validator's whole key ([`SignerError::WholeKey`]). In that case the
-    /// shares of those validators are not used, but the others still are.
+    /// - The keys cannot be listed. The previous list then stays in effect.
+    /// - The signer holds a validator's whole key ([`SignerError::WholeKey`]). The new list takes effect despite this error. The signer is
+    ///   not used for any validator whose whole key it holds, but still signs for the other validators.
     pub async fn refresh(&self) -> Result<RemoteKeys, SignerError> {
         self.connection.renew_certificates();
         self.take_listed(&self.list().await?)

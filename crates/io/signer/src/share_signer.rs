@@ -74,11 +74,14 @@ pub struct ShareSigner {
 }
 
 impl ShareSigner {
-    /// Finds this node's shares of the wanted validators.
+    /// Returns a signer for this node's key shares of the `wanted` validators. If `sources` holds the shares of several nodes,
+    /// `sources.share` selects the node.
     ///
     /// # Errors
-    /// Fails in the same cases as [`open_each`](ShareSigner::open_each), and if shares of several nodes are found and none is known to be
-    /// this node's.
+    /// - `sources` does not hold one node's shares for all `wanted` validators.
+    /// - `sources` holds the shares of several nodes, and `sources.share` selects none of them.
+    /// - `sources` holds a validator's full private key.
+    /// - A remote signer's settings are unusable.
     pub async fn open(
         sources: &ShareSources,
         lock: &Lock,

@@ -113,11 +113,13 @@ impl Signers {
         stream::iter(finished).chain(running).boxed()
     }
 
-    /// Signs `message`, a `SigningOrder` that contains exactly one message. `holders` are the indices of the signers that have the key
-    /// share, and `at_once` limits how many messages are signed concurrently.
+    /// Signs a single message, and fails over to the next signer if one fails or is slow. `holders` are the indices of the signers that
+    /// have the key share.
     ///
-    /// If a signer fails or is slow, the request also goes to the next one. Returns the first signature, or the last error if all fail. But
-    /// if a signer refuses because signing is unsafe, as with slashing protection, that error is returned at once.
+    /// Returns the first signature, or the last error if all signers fail. If a signer refuses because signing is unsafe, as with slashing
+    /// protection, that error is returned without any further failover.
+    ///
+    /// The calls for a batch of messages share the semaphore `at_once`, which limits how many of the calls run concurrently.
     async fn sign_message(
         &self,
         mut holders: Vec<usize>,

@@ -18,7 +18,11 @@ const GROUPS: [(&str, &str); 7] = [
 /// The short help describes the subcommands in this many leading entries of `GROUPS`, and lists the other subcommands by name only.
 const COMMON_GROUPS: usize = 3;
 
-/// For each command: its name, the flags in its short help, and an example. A command with subcommands shows the first of their examples.
+/// The help content for each command: the command's name, the flags that its short help lists, and the arguments for an example. The
+/// example appears in both the short and the long help.
+///
+/// A parent command needs no entry, because it borrows the example of its first subcommand in this table. So `fleet` shows the example for
+/// `fleet add`.
 #[rustfmt::skip]
 const SHORT: &[(&str, &str, &str)] = &[
     ("up", "beacon-node-endpoints data-dir new network withdrawal-addresses fee-recipient-addresses num-validators nodes notify",

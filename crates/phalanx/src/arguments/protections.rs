@@ -6,23 +6,24 @@
 
 use clap::{ArgGroup, Command};
 
-/// The clap group for flags that disable a safety feature when set to 0 or `false`.
+/// The ID of the clap group that marks flags which disable a safety feature when set to 0 or `false`. A node never reuses such a value from
+/// its last start.
 pub(super) const OFF_AT_0: &str = "protection-off-at-0";
 
-/// The ID of the clap group that marks flags which disable a safety feature when set to 1 or `true`. A node never reuses such a value from
-/// its last start.
+/// The clap group for flags that disable a safety feature when set to 1 or `true`, such as `--no-verify`.
 pub(super) const OFF_AT_1: &str = "protection-off-at-1";
 
-/// Returns the two clap groups that tag the flags which can disable a safety feature, such as the sandbox. The groups are only tags, and do
-/// not make their flags mutually exclusive.
+/// Returns the clap groups that tag the flags which can disable a safety feature. One group is for flags that disable a feature at 0 or
+/// `false`, such as `--confine`. The other is for flags that do so at 1 or `true`, such as `--no-verify`.
 ///
-/// A node can reuse the settings from its last start. It checks these tags so that it never reuses a value that disables a safety feature.
+/// The groups are only tags, and do not make their flags mutually exclusive. When a node reuses the settings of its last start, the tags
+/// tell it which values to leave out.
 pub(super) fn groups() -> [ArgGroup; 2] {
     [OFF_AT_0, OFF_AT_1].map(|name| ArgGroup::new(name).multiple(true))
 }
 
-/// Returns the flags of `command` that can disable a safety feature, as pairs of the flag's name and the value that disables the feature.
-/// That value is 0 (`false`) for flags in the clap group `OFF_AT_0`, and 1 (`true`) for those in `OFF_AT_1`.
+/// Lists the flags of `command` that can disable a safety feature, each with the value that disables the feature. An example is
+/// `("doppelganger-epochs", 0)`. For a boolean flag, 0 stands for `false` and 1 for `true`.
 pub(crate) fn of(mut command: Command) -> Vec<(String, u64)> {
     // clap fills the groups only when it builds the command.
     command.build();

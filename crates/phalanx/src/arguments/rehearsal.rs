@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 
 use super::values::listen_address;
 
-/// The address of the rehearsal's chain. It avoids the usual beacon node port, so that a real beacon node can run on the same machine.
+/// The default listen address of the mock beacon node that `phalanx rehearsal chain` runs for practice. It avoids the usual beacon node
+/// port, so that a real beacon node can run on the same machine.
 pub(crate) const REHEARSAL_ADDRESS: &str = "127.0.0.1:4652";
 
 #[derive(Debug, Subcommand)]

@@ -131,7 +131,7 @@ impl Readable for (String, String) {
     }
 }
 
-/// Parses an access token.
+/// Accepts any text as a secret, such as an access token or an invitation. Only strips the surrounding spaces and quotes.
 impl Readable for String {
     fn read(text: &str) -> Result<String, String> {
         Ok(bare(text).to_owned())

@@ -104,10 +104,10 @@ impl Signing {
         passphrase::for_keystores(keystores, self.validator_keys_password_file.as_deref())
     }
 
-    /// Returns the remote signers' configurations. The TLS certificate flags apply to every HTTPS signer, and not to plain HTTP signers.
+    /// Returns one configuration for each remote signer URL.
     ///
-    /// If no signer uses HTTPS, any certificate flags are a mistake. They are then passed to the HTTP signers, so that the signer client
-    /// reports the error.
+    /// If some of the URLs use HTTPS, only those get the TLS certificate flags. If none does, passing certificate flags is a mistake. In
+    /// that case every configuration gets the flags, so that opening the signer reports the mistake.
     pub(crate) fn remote_signers(&self) -> Vec<RemoteSignerConfig> {
         let client_certificate = self.web3signer_cert_file.clone().zip(self.web3signer_key_file.clone());
         let some_have_tls = self.web3signer_url.iter().any(|Secret(url)| url.scheme() == "https");

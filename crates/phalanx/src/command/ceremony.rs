@@ -33,8 +33,13 @@ pub(crate) fn take_part(
     take_part_until(options, keymanager, complete_directory, |_| false)
 }
 
-/// Takes part in a key ceremony like [`take_part`], but passes each progress update to `can_leave`, and stops as soon as that returns true.
-/// Returns the new cluster lock, or `None` if this operator is leaving the cluster.
+/// Takes part in a key ceremony and shows its progress. Returns the new cluster lock, or `None` if the ceremony removes this operator from
+/// the cluster.
+///
+/// The ceremony stops early if `can_leave` returns true for a progress update. That is an error, unless this node had finished and was only
+/// waiting for its peers.
+///
+/// Once there is a lock, calls `complete_directory`, and then imports the keystores into the validator client in `keymanager`, if any.
 pub(crate) fn take_part_until(
     options: Options,
     keymanager: &KeymanagerFlags,
@@ -229,7 +234,8 @@ pub(super) fn node_flags(place: &Path, keymanager: &KeymanagerFlags) -> String {
     flags
 }
 
-/// Returns the flag that points to the passphrase file, or an empty string if there is none.
+/// Returns ` --validator-keys-password-file FILE`, with a leading space, for a `phalanx run` command line that is printed for the operator.
+/// Returns an empty string if `file` is `None`.
 pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
     file.map(|file| format!(" --validator-keys-password-file {}", file.display())).unwrap_or_default()
 }

@@ -20,7 +20,10 @@ use crate::terminal;
 /// The timeout for beacon node requests, one mainnet slot. A running node waits for a slow beacon node, so the check does too.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(12);
 
-/// Examines everything that the node needs. The exit code is 0 if nothing is wrong.
+/// Runs `phalanx check`, which tests what the node depends on, such as the machine, beacon nodes, files, signers and peers. Prints the
+/// findings.
+///
+/// The exit code is 1 if any finding is a failure (`Level::Wrong`). Warnings alone give exit code 0.
 pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<ExitCode> {
     let node = &arguments.run.node;
     let has_yet_to_join = settings.given("lock-file").or(settings.given("private-key-file")).is_none()

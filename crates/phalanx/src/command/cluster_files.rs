@@ -42,7 +42,10 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns a warning if the file does not match its hash. An edited address would otherwise look as if the operators had agreed on it.
+/// Returns a warning if the contents of a cluster definition or lock do not match the hashes stored in that file.
+///
+/// Someone may have edited the file, for example to change a withdrawal address. Without the warning, `phalanx cluster show` would print
+/// that address as if the operators had agreed on it.
 fn hash_warning(file: &ClusterFile) -> Option<String> {
     let checked = match file {
         ClusterFile::Definition(definition) => definition.check_hashes(),

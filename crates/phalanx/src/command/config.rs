@@ -93,8 +93,10 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
     })
 }
 
-/// Fails the configuration check if some keystores are unusable. `dropped` holds the reason for each. The node itself would start despite
-/// them, but could not sign for those validators. Only warns if the node has a remote signer, which may sign for them instead.
+/// Fails the configuration check if some keystores are unusable. `dropped` holds the reason for each. The node would still start, but could
+/// not sign for those validators.
+///
+/// A remote signer may sign for those validators instead. So with `has_remote_signer`, this prints a warning and succeeds.
 fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
     let mut reasons: Vec<String> =
         dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();

@@ -243,9 +243,10 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
     PeerFlags { p2p_peers: peers.collect(), ..flags.clone() }
 }
 
-/// Returns a message that tells the operator in which epoch the new key shares take over from the old ones, and how to switch nodes.
+/// Returns a message that tells the operator in which epoch the new key shares take over from the old ones. It also says when to start the
+/// node that has the new shares, and when to stop the old node.
 ///
-/// The epoch comes from the slashing protection history file that the key ceremony wrote into `directory`, the new data directory.
+/// The epoch comes from the signing history file that the key ceremony wrote into `directory`, the new data directory.
 fn handover(directory: &Path) -> anyhow::Result<String> {
     let last = store::lock_rotation::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
     let last = last.context("the first epoch for the new key shares is missing")?;

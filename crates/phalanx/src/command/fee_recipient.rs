@@ -52,7 +52,8 @@ pub(in crate::command) fn registrations_in_effect(
 /// The maximum size of a file of builder registrations signed with one operator's key shares. It is enough for 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
-/// Registrations signed with one node's shares.
+/// Builder registrations that one operator has partially signed with their key shares. Operators exchange them as files to change fee
+/// recipients or gas limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PartialRegistrations {
     /// The 1-based index of the share that signed.
@@ -61,10 +62,10 @@ struct PartialRegistrations {
     fork_version: Version,
     /// The validator registrations, each with a partial signature by the validator's key share number `share_index`.
     registrations: Vec<SignedValidatorRegistration>,
-    /// For each validator, the timestamp of the earlier registration from which its fee recipient was copied. An operator who has a newer
-    /// registration can then detect that the copy is outdated.
+    /// For a change of only the gas limit, the timestamp of each validator's previous registration. Empty for other changes.
     ///
-    /// Empty unless only the gas limit changes, since no fee recipient is copied otherwise.
+    /// A registration must also contain a fee recipient, so such a change copies the address from the previous registration. The timestamp
+    /// lets an operator with a newer registration detect that the copied address is outdated.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }

@@ -73,8 +73,8 @@ fn targets(fleet_dir: &Path, file: Option<&Path>) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns true if `path` is a list of Prometheus scrape targets that `fleet targets` wrote. A list from any other source is someone else's
-/// configuration.
+/// Returns true if `path` holds Prometheus scrape targets that `phalanx fleet targets` wrote, and so is safe to overwrite. Such a file is
+/// recognised by the `fleet_cluster` label on every target.
 fn has_targets(path: &Path) -> bool {
     let file = super::partials::bytes(path, 4 << 20).ok();
     let targets = file.and_then(|file| serde_json::from_slice::<Vec<serde_json::Value>>(&file).ok());

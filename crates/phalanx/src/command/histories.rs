@@ -31,8 +31,13 @@ pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     Interchange::join(histories).with_context(|| format!("cannot merge {}", names(named)))
 }
 
-/// Returns a message for each key that a validator client failed to delete. The signing history files in `named` show this if they are
-/// saved responses to the keymanager API's `DELETE /eth/v1/keystores`. Call this after [`read`], which limits the size of the files.
+/// Returns a message for each key that a validator client failed to delete, and so may still be signing with.
+///
+/// An operator can export a signing history by saving the response to the keymanager API's `DELETE /eth/v1/keystores`. That response also
+/// has the status of each deletion. This function looks for such responses among the history files in `named`, and skips other files. A key
+/// that the client never had only causes a printed warning.
+///
+/// Call this after [`read`], which limits the size of the files.
 pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     #[derive(Deserialize)]
     struct Response {

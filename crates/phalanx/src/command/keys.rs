@@ -72,10 +72,10 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the error hint for a failure to re-encrypt the old keystores in `directory`, which date from before a cluster change.
+/// Returns the error hint for a failure to re-encrypt `directory`, which holds old keystores from before a cluster change.
 ///
-/// Old keystores are converted first, so the current ones are still unchanged. The hint tells the operator to convert `directory` in a
-/// separate run, and then to try again.
+/// The hint says that the current keystores are unchanged, which is true because they are re-encrypted last. It tells the operator to run
+/// the command on `directory` alone first.
 fn convert_separately_hint(directory: &Path) -> String {
     format!(
         "the current keystores were not changed, because the old keystores could not be converted along with them. Convert the old \

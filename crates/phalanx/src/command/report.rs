@@ -282,8 +282,10 @@ fn missed_blocks(report: &Report) -> Vec<String> {
         .collect()
 }
 
-/// Returns a table of what each builder has paid from its stake, as builders do for their bids from Gloas on. Each row has the builder's
-/// number of blocks and the total of those bids, with the largest total first. Bids that paid nothing to the fee recipient are left out.
+/// Returns a table of what each builder has paid to the fee recipients. From Gloas on, a builder pays its bid out of its stake.
+///
+/// Each row has a builder's number of blocks and the sum of its bids for those blocks. The largest sum comes first. Blocks that paid
+/// nothing to the fee recipient are left out.
 fn bids_from_stake(report: &Report) -> Vec<String> {
     let mut by_builder: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for fee in &report.fees {

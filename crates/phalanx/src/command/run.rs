@@ -116,7 +116,11 @@ pub(super) fn start_again(program: PathBuf) -> anyhow::Error {
     restart(program, None, None)
 }
 
-/// Replaces this process with a new run of the same command. Returns only on failure, in which case a supervisor has to restart the node.
+/// Restarts the node by replacing this process with a new run of the same command. Returns only on failure, in which case a supervisor has
+/// to restart the node.
+///
+/// `verified` is the hash of a cluster lock whose operator wallet signatures have already been checked. The new run skips that check for
+/// the same lock.
 fn restart(
     program: PathBuf,
     reason: Option<node::RestartReason>,
@@ -131,11 +135,11 @@ fn restart(
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 
-/// Replaces this process with the program in `file`, keeping the command-line arguments and using `name` as `argv[0]`. Returns only on
-/// failure.
+/// Restarts Phalanx by replacing this process with the program in `file`. Keeps the command-line arguments, and uses `name` as `argv[0]`.
+/// Returns only on failure.
 ///
-/// The new process is told whether `reason` was a clock jump. It also gets `verified`, the hash of a cluster lock whose wallet signatures
-/// it need not verify again.
+/// The new process is told if the `reason` for the restart is a clock jump. It also gets `verified`, the hash of a cluster lock in which
+/// the operators' Ethereum wallet signatures have already been verified, so that it can skip that check.
 fn replace_process(
     file: &Path,
     name: &Path,
@@ -263,8 +267,10 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
     })
 }
 
-/// Returns the keymanager API, if configured, into which the node imports its new keystores when it switches to new key shares. That import
-/// runs unattended, so this function warns about problems now, at startup, when the operator can see them.
+/// Returns the keymanager API given with `--switch-keymanager-address`, if any. The API belongs to a validator client or remote signer. The
+/// node imports missing keystores into it, for example after a resharing.
+///
+/// The import runs unattended. So this function warns now, at startup, if the address is unencrypted or the token file is unreadable.
 fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
     let Secret(address) = arguments.switch_keymanager_address.clone()?;
     let token_file = arguments.switch_keymanager_token_file.clone();

@@ -1,6 +1,9 @@
-//! The `phalanx slashing` commands, which manage the slashing protection database. `init` declares that the validators have never signed.
-//! `import`, `export` and `show` transfer or print the signing history. `resume` cancels the key shares' expiry, or confirms that a
-//! restored node's shares are still current.
+//! The `phalanx slashing` commands, which manage the slashing protection database.
+//!
+//! - `init` declares that the validators have never signed.
+//! - `import`, `export` and `show` transfer or print the signing history.
+//! - `resume` lets a node sign again after a failed cluster change, a restore from backup, or a slashing. In the first two cases, the
+//!   operator vouches that no newer key shares exist.
 
 mod brake;
 mod resume;
@@ -70,9 +73,10 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Marks the data directory as previously run by Charon, Obol's distributed validator client, which has no signing history to import. At
-/// its next start, the node creates a slashing protection database that refuses all slots and epochs up to that start, because Charon may
-/// have signed in them.
+/// Marks the data directory as previously run by Charon, Obol's distributed validator client.
+///
+/// Charon keeps no signing history that could be imported, and may have signed in any slot so far. So at its next start, the node creates a
+/// slashing protection database that refuses to sign for any slot or epoch up to that start.
 fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
@@ -237,8 +241,14 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     Ok(root)
 }
 
-/// Fills in what an imported signing history leaves out: its network, and the validators that have never signed. An entry with no blocks
-/// and no attestations does not prove that a validator never signed, so the operator has to confirm that.
+/// Prepares a signing history for import. Fills in a missing network, and removes empty entries, because some clients export an empty entry
+/// for a validator that has signed.
+///
+/// Then deals with the cluster's validators that have no history in this file, in the slashing DB, or in an earlier import:
+///
+/// - With `--others-never-signed`, they are marked as never having signed.
+/// - Without the flag, they are left alone if the file covers at least one of the cluster's validators. Another file may cover the rest.
+/// - Otherwise, they are marked once the operator confirms at a prompt that they have never signed.
 fn complete(
     arguments: &SlashingImport,
     owner: &Owner,

@@ -18,7 +18,10 @@ use crate::command::changes::before_first_epoch;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Prints the status of a running node. The exit code is 0 if the node can perform its duties and is not due to stop.
+/// Prints the status of a running node.
+///
+/// The exit code is 0 if the node can perform its duties. The exception is a node whose key shares will expire after a cluster change, and
+/// which needs the operator's help to switch to new shares. Such a node gives exit code 1 even while it still signs.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     if let Some(slot) = arguments.dismiss {
         return dismiss(&arguments.node, eth::Slot(slot));

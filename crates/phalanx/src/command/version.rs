@@ -8,8 +8,10 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The seven-character Git commit hash, or `unknown`. Set by the build script.
 pub(crate) const COMMIT: &str = env!("BUILT_FROM_COMMIT");
 
-/// Prints the version to stdout and the commit to stderr. The commit stays off stdout because scripts parse the whole output, its second
-/// word or its last word.
+/// Prints `phalanx VERSION` to stdout, and the commit to stderr.
+///
+/// Users' scripts read the version from stdout. Some compare the whole output, and some take its last word. Adding the commit there would
+/// break them.
 pub(crate) fn run() -> anyhow::Result<ExitCode> {
     if crate::terminal::say_if_read(&format!("phalanx {VERSION}"))? {
         writeln!(io::stderr(), "commit {COMMIT}").ok();

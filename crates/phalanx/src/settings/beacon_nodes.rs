@@ -1,14 +1,16 @@
-//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`. If a config file's list is
-//! overridden, for example by a flag, such settings in that file are dropped with a warning.
+//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`.
 //!
-//! For compatibility with earlier releases, these cause a warning but still apply:
+//! Suppose that a config file has both a list and such a setting, and a flag overrides the list. The setting is then dropped with a
+//! warning.
+//!
+//! Earlier releases combined three settings with any list. For compatibility, these get a warning but are kept:
 //!
 //! - `beacon-node-headers`
 //! - `fallback-beacon-node-endpoints`
 //! - `spare-beacon-node-endpoints`
 //!
-//! That exception does not cover a config file that Phalanx found by itself in the node's directory, because earlier releases did not read
-//! such a file.
+//! That exception does not cover a `phalanx.toml` that Phalanx found by itself in the node's directory, because earlier releases did not
+//! look there.
 
 use clap::Arg;
 
@@ -43,9 +45,11 @@ impl Settings {
         });
     }
 
-    /// Returns true if the setting `name`, such as `beacon-node-headers`, belongs to a list of beacon nodes that is not in use. `source`
-    /// holds the settings from one place, such as a config file. The result is true if `source` also lists beacon nodes, but something of
-    /// higher priority, such as a flag, replaces that list.
+    /// Returns true if the setting `name` was written for a list of beacon nodes that has been overridden. `source` holds all the settings
+    /// from the same place as `name`, such as one config file.
+    ///
+    /// For example, a file sets `beacon-node-endpoints` and `beacon-node-headers`, but a flag names other beacon nodes. The result for
+    /// `beacon-node-headers` is then true.
     pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);

@@ -15,21 +15,26 @@ use crate::arguments::P2P_PORT;
 /// The default data directory, relative to the working directory. It has the same name as Charon's.
 const DEFAULT: &str = ".charon";
 
-/// The node's data directory, and how it was selected. Records whether the operator set `data-dir`, `lock-file` or `private-key-file`.
-/// Default values do not count as set.
+/// The node's data directory, and the settings that led to it. The directory is normally `data-dir`, or the parent directory of
+/// `lock-file`. Here a setting counts as set only if the operator gave it, not if it has its default value.
 struct Directory {
     path: PathBuf,
-    /// The value of `data-dir`, if it was set. It may differ from `path`, the data directory actually used: if `lock-file` is set too, the
-    /// directory that contains that file may be used instead.
-    named: Option<PathBuf>,
-    /// The `.charon` directory, where earlier releases looked for the node's files, such as its private key. It is searched as a fallback
-    /// if no setting gives a file's path.
+    /// The directory that the operator gave as `data-dir`, if any. It is searched for node files, such as the private key, that no setting
+    /// locates.
     ///
-    /// `None` if the operator has located the node with `data-dir` and without `lock-file`. Only `data-dir` is searched then.
+    /// This is not always the data directory in use (`self.path`). If `lock-file` is set too, every command except `phalanx up` uses the
+    /// lock's directory.
+    named: Option<PathBuf>,
+    /// The `.charon` directory, where earlier releases looked for the node's files, such as its private key. For compatibility, it is
+    /// searched for files that no setting locates.
+    ///
+    /// `None` if the node is located by `data-dir` alone. It stays set if the operator gives `lock-file`, or if the command has discarded
+    /// `data-dir` in favour of a node in `.charon`.
     legacy: Option<PathBuf>,
     /// Whether `lock-file` or `private-key-file` was given.
     has_named_files: bool,
-    /// Whether the operator selected this data directory deliberately: it is the current working directory, or `data-dir` names it.
+    /// Whether the operator pointed at this data directory, by running the command inside it or by naming it with `data-dir`. False, for
+    /// example, if the command merely fell back to the default, `.charon`.
     is_chosen: bool,
 }
 
@@ -112,8 +117,11 @@ impl Settings {
 
     /// Reads `phalanx.toml` from the node's directory, unless it has already been read.
     ///
-    /// An invalid value in the file is an error if `directory` is the current working directory and `--config-file` is not set. Otherwise
-    /// it is only a warning.
+    /// An invalid value in the file is normally ignored with a warning. Earlier releases did not read the file, so an error would break
+    /// commands that used to work.
+    ///
+    /// The exception is if `directory` is the working directory and `--config-file` is not set. The file is then the default config file,
+    /// and an invalid value is an error.
     fn read_node_file(&mut self, directory: &Path) -> anyhow::Result<()> {
         let own = directory.join(names::CONFIGURATION);
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
@@ -146,8 +154,14 @@ impl Settings {
         if self.is_like_up || runs_node_of_up { Some(directory.path.join(names::KEYSTORES)) } else { None }
     }
 
-    /// Ensures that `--data-dir` on the command line is never combined with another node's lock or key from an environment variable or a
-    /// config file.
+    /// Lets the `--data-dir` flag override a `lock-file` or `private-key-file` from an environment variable or config file. Those paths may
+    /// be meant for another node.
+    ///
+    /// If `--data-dir` contains a private key, that key wins. What happens to a `lock-file` outside `--data-dir` depends on the command:
+    ///
+    /// - `up`, `check` and `enr` drop the setting if `--data-dir` contains a lock. `up` and `check` also drop a setting that equals the
+    ///   default, `.charon/cluster-lock.json`.
+    /// - Other commands drop the setting with a warning if it equals that default. They fail for any other path.
     fn prefer_named_directory(&mut self) -> anyhow::Result<()> {
         let Some(named) = self.get("data-dir").cloned() else { return Ok(()) };
         let is_overruled = |setting: &Setting| named.origin == Origin::Flag && setting.origin != Origin::Flag;

@@ -20,8 +20,8 @@ struct Place {
     lock: PathBuf,
     ledger: PathBuf,
     has_node: bool,
-    /// True if there is no sign that `directory` was ever a node's data directory. A missing-file error is then replaced with one that says
-    /// that there is no node here. False for a node that has only lost its cluster lock file, so the error still names that file.
+    /// True if `directory` does not seem to belong to a node at all: there is neither a cluster lock nor a slashing DB, and `lock-file` is
+    /// not set. An error about a missing lock or slashing DB is then replaced with "No node found".
     is_vacant: bool,
 }
 
@@ -53,8 +53,12 @@ impl Place {
 }
 
 impl Settings {
-    /// Makes `error` more helpful by checking whether the data directory contains a node. For example, a missing cluster lock in a
-    /// directory that never held a node is reported as a missing node. Other errors may get extra help text.
+    /// Rewords `error`, or adds help to it, if the likely cause is the state of the data directory:
+    ///
+    /// - If the directory has no node's files, a missing cluster lock, slashing DB or node status becomes "No node found".
+    /// - If a starting node finds its port taken, the error says whether the same node is, or may be, running already.
+    ///
+    /// Also adds a note about any flags remembered by Phalanx 0.7.0 that are still in effect, since one of them may be the cause.
     pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.
@@ -77,8 +81,10 @@ impl Settings {
         }
     }
 
-    /// Returns help text for a missing `--beacon-node` error. The flag is normally optional, because a node saves its settings when it
-    /// starts. So the text explains that the data directory has no saved settings, or no node at all.
+    /// Returns help text if clap's error `usage` says that `--beacon-node` is required.
+    ///
+    /// A node saves its settings when it starts, so the operator can normally omit the flag. The help says why that did not work: the data
+    /// directory has no saved settings, or has no node's files at all. Returns `None` for other errors, or if the reason is unclear.
     pub(crate) fn help_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
         let place = self.place()?;
         if !self.lacks_beacon_node(usage) {
@@ -117,8 +123,10 @@ impl Settings {
             && missing.contains(&format!("--{ENDPOINTS} <URL>"))
     }
 
-    /// Returns the paths of the data directory, cluster lock and slashing protection database, and whether a node exists there. Returns
-    /// `None` if the command does not operate on a node, or has no permission to read the directory.
+    /// Returns the paths at which the current subcommand expects the node's data directory, cluster lock and slashing DB. The result also
+    /// says whether the lock file exists, which shows that a node has been set up.
+    ///
+    /// Returns `None` if the subcommand does not operate on a node, or has no permission to look for the lock.
     fn place(&self) -> Option<Place> {
         let directory = self.path("data-dir")?;
         let lock = self.path("lock-file")?;

@@ -102,8 +102,11 @@ fn lock_in(pairs: &Pairs) -> Option<&Path> {
     pairs.iter().find(|(key, _)| key == "lock-file").map(|(_, value)| Path::new(value))
 }
 
-/// Returns true if the config file's `lock-file` refers to a different lock than the one next to the file. Contents are compared, so a
-/// copied directory has the same lock.
+/// Returns true if the `lock-file` setting in the config file `file` names a different cluster lock than the `cluster-lock.json` next to
+/// `file`.
+///
+/// A lock with another file name always counts as different. Otherwise the contents are compared, not the paths. So in a copy of a node's
+/// directory, a setting that still points at the original lock does not count as different.
 fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     let own = || std::fs::read(file.with_file_name(names::LOCK)).ok();
     lock_in(pairs).is_some_and(|lock| {
@@ -111,11 +114,14 @@ fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     })
 }
 
-/// Finds the settings in a config file that point to the node's own cluster lock, identity key and keystores, as the setup command `phalanx
-/// up` wrote them. Returns pairs of setting name and file name, such as `lock-file` and `cluster-lock.json`.
+/// Finds the path settings in a config file that follow the standard layout of a node's directory. Returns pairs of setting name and file
+/// name.
 ///
-/// The caller should look for these files next to the config file. The written paths include the node's original directory, so they are
-/// wrong in a copy of that directory.
+/// `lock-file` qualifies if it points to a `cluster-lock.json`. `private-key-file` and `validator-keys-dir` qualify if they point to their
+/// standard names in that lock's directory.
+///
+/// `phalanx up` writes such paths. They go stale if the node's directory is copied or moved. So the caller should ignore the written
+/// directory, and look for each file name in the config file's own directory.
 fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
     let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
     let all = [

@@ -82,8 +82,10 @@ impl Settings {
     }
 }
 
-/// Returns the monitoring address of the node in this directory, as `phalanx status` would find it. This is a shortcut: resolving all
-/// settings for hundreds of nodes would take seconds.
+/// Returns the monitoring address of the node in `directory`. The address comes from the node's `phalanx.toml`, or else its
+/// `last-start.toml`, or else its assigned `ports`. Returns `None` if none of them has one.
+///
+/// No other sources are read, because fully resolving the settings of hundreds of nodes would take seconds.
 pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Option<SocketAddr> {
     own_addresses(directory, &[MONITORING]).first().copied().or(ports.map(Ports::monitoring))
 }
@@ -98,10 +100,10 @@ fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
 
 /// The result of merging a backed-up `fleet.toml` into the current one.
 pub(crate) struct Merged {
-    /// The new content of `fleet.toml` after a restore from backup. That file holds the settings that an operator's nodes share. The text
-    /// has the settings that only the backup's copy contains, followed by the current file's text.
+    /// The new content of `fleet.toml` after a restore from backup. Settings that only the backed-up file has come first, followed by the
+    /// current file's text, unchanged.
     pub(crate) text: String,
-    /// The names of the settings that are in the backed-up `fleet.toml`, but not in the current one.
+    /// The names of the settings that the merge adds to `fleet.toml`, because only the backup has them.
     pub(crate) added: Vec<String>,
     /// The settings whose value in the backed-up `fleet.toml` differs from that in the current file. The current value is kept.
     pub(crate) differing: Vec<String>,

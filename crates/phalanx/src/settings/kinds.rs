@@ -23,7 +23,7 @@ enum Outcome {
     /// The test expects the flag to accept the input, and the parsed value to display as this string. `HOME` in the string stands for the
     /// path of the home directory.
     Means(&'static str),
-    /// The value is accepted with a warning that contains this text.
+    /// The test expects the flag to accept the input, but with a warning that contains this text.
     Doubted(&'static str),
     /// The value is rejected with an error that contains this text.
     Refused(&'static str),
@@ -182,11 +182,11 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// The flags that are exempt from this module's value parsing tests, because they take plain numbers, free text, or values with a parser of
+/// The flags that are exempt from this module's tests of value parsing. They take plain numbers, free text, or values with a parser of
 /// their own.
 ///
-/// Every other flag is tested against the sample values for its type, such as a URL or a duration, unless it only takes a fixed set of
-/// values. Add a flag here only if the `tables` function has no samples that fit it.
+/// The tests try each flag with sample inputs for its kind of value, such as a URL or a duration. They fail for a flag of no known kind,
+/// unless the flag is listed here or accepts only a fixed set of values. Add a flag here only if no kind in `tables` fits it.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \

@@ -1,13 +1,15 @@
-//! Saves the settings that the node last started with in `last-start.toml`. Other commands use them to find the node.
+//! Saves the settings of the node's last start in `last-start.toml`. Commands such as `phalanx status` read the file to learn the node's
+//! addresses and paths.
 //!
-//! The next start may reuse them too. That depends on whether a flag, environment variable or config file sets a beacon node:
+//! The next start may reuse the saved settings too. That depends on whether the operator names a beacon node, by flag, environment variable
+//! or config file:
 //!
-//! - If none is set, the start is treated as a repeat of the last one. All saved settings are reused, except values that disable a
-//!   protection.
-//! - If one is set, the given settings are treated as complete, and `run` reuses nothing. `up` reuses only the alert flags, because nobody
-//!   would notice if alerts stopped.
+//! - Without a beacon node, the start repeats the last one. It reuses the saved settings, except values that disable a safety feature, such
+//!   as `--confine=false`.
+//! - With a beacon node, the new settings count as complete. `phalanx run` reuses nothing. `phalanx up` reuses only the alert flags,
+//!   because nobody would notice if alerts stopped.
 //!
-//! Every saved setting that is dropped produces a warning.
+//! A warning names each saved setting that the operator may have dropped by accident.
 
 pub(super) mod migrated_lines;
 mod migration;
@@ -28,14 +30,15 @@ use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
 use crate::arguments::protections;
 
-/// The flags that are never saved in `last-start.toml`: those that locate the file, and confirmations that are valid for one start only.
+/// The flags that are never saved in `last-start.toml`.
+///
+/// The first three flags say where the node's files are, so they are needed before `last-start.toml` can be found. With the other three,
+/// the operator waives a safety check, which must apply to one start only.
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The alert flags, which `phalanx up` always reuses from the node's last start. Nobody would notice if alerts stopped because the operator
-/// forgot to repeat these flags.
-///
-/// By contrast, the other saved settings are reused only if the new start does not set a beacon node.
+/// The alert flags, which `phalanx up` reuses from the node's last start even if it discards the other saved settings. Nobody would notice
+/// if alerts stopped because the operator forgot to repeat these flags.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Pairs of a flag and its default file name, for the slashing DB and the fee recipient overrides. By default, both files are next to the
@@ -44,14 +47,14 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse.
+    /// Applies reusable settings from `last-start.toml`, where the node saved the settings of its last start. Returns false if the file is
+    /// missing or unreadable, or if the node is being configured afresh. Returns true otherwise.
     ///
-    /// Returns true if the command reuses the saved settings in general. Returns false in these cases:
+    /// A command that starts the node counts as a fresh configuration if the operator names a beacon node. The saved settings are then
+    /// dropped, with one exception. If `phalanx up` follows a start by `up`, it keeps:
     ///
-    /// - The file is missing or unreadable.
-    /// - The command starts the node, and a beacon node is already configured. The operator is then assumed to have given a complete new
-    ///   configuration. `phalanx up` still reuses the saved alert flags, and flags remembered by Phalanx 0.7.0 that have not been moved
-    ///   into `phalanx.toml` yet.
+    /// - The alert settings that were passed as command-line flags.
+    /// - The flags remembered by Phalanx 0.7.0 that are not in `phalanx.toml` yet.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -89,12 +92,16 @@ impl Settings {
         Ok(repeats)
     }
 
-    /// Whether to reuse a setting that was saved at the node's last start. Beacon node settings are not reused if the beacon nodes have
-    /// changed. A command that starts the node also skips:
+    /// Whether to reuse a setting that was saved at the node's last start.
     ///
-    /// - a value that disables a safety feature;
-    /// - a value from a config file, if the command has now read a config file other than the node's `phalanx.toml`;
-    /// - the keystores that `phalanx up` used, if a packaged service now uses `phalanx run`.
+    /// Beacon node settings are not reused if the beacon nodes have changed, because headers may contain API keys. A command that starts
+    /// the node also skips:
+    ///
+    /// - A value that disables a safety feature.
+    /// - A value that came from a config file, if this start reads a config file other than the node's `phalanx.toml`. Reusing the value
+    ///   could bring back a line that the operator has deleted.
+    /// - The `validator-keys-dir` saved by `phalanx up`, if the node now starts with `phalanx run` as the service of an OS package. That
+    ///   service leaves the keystores to a validator client.
     fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
         let last = &self.last_start;
 
@@ -127,15 +134,19 @@ impl Settings {
         protections::of(run.clone()).contains(&(name.to_owned(), number))
     }
 
-    /// Returns true if the node was last started by `phalanx up`. Early releases did not record the command. So this also returns true if
-    /// `phalanx up` created the node and the saved settings include `validator-keys-dir`.
+    /// Returns true if the node was last started by `phalanx up`.
+    ///
+    /// Early releases did not record the command, so there is a second test. `up` sets `validator-keys-dir` by default, whereas `phalanx
+    /// run` normally leaves it unset. If `up` created the node, a saved `validator-keys-dir` is therefore taken to mean `up`.
     pub(super) fn was_started_by_up(&self) -> bool {
         self.last_start.is_by_up
             || (self.has_keystores_of_up && self.last_start.values.contains_key("validator-keys-dir"))
     }
 
-    /// Warns about each setting in `last-start.toml` that no longer applies to the node being started. Call this after the defaults are
-    /// set, because the file contains default values too.
+    /// Warns about each setting of the node's last start that this start loses, such as a flag that the operator did not pass again.
+    /// `repeats` says whether this start reuses the saved settings.
+    ///
+    /// Call this after the defaults are set. `last-start.toml` contains default values too, and those would otherwise look lost.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path, repeats: bool) {
         if !self.follows(Rule::StartsNode) {
             return;
@@ -198,10 +209,11 @@ impl Settings {
         now == value || (flag.is_require_equals_set() && switch(now.as_ref()) == switch(value.as_ref()))
     }
 
-    /// Returns true if a typo is the likely reason why startup could not access `file`. That is assumed if a path setting has changed since
-    /// the last start, and the new path does not exist.
+    /// Returns true if a typo is the likely reason why startup could not access `file`. That is assumed if the setting that leads to `file`
+    /// has changed since the last start, and names a path that does not exist.
     ///
-    /// Returns false if the setting is unchanged or the node's own files are missing too, because a disk may simply not be mounted yet.
+    /// Returns false if that setting is unchanged, or if the cluster lock is missing too. In those cases a disk may simply not be mounted
+    /// yet.
     pub(crate) fn is_mistyped_path(&self, file: &Path) -> bool {
         let Some(directory) = self.path("data-dir") else { return false };
         if !self.follows(Rule::StartsNode) {

@@ -18,7 +18,8 @@ use crate::arguments::Arguments;
 /// are restored to their default locations.
 const DEFAULTS: [&str; 4] = ["data-dir", "config-file", "slashing-ledger-file", "overrides-file"];
 
-/// Flags that a restore drops, because they would skip a safety check on the restored node.
+/// The settings that `phalanx restore` removes from the backed-up config files, because they could skip a safety check on the restored
+/// node.
 const SHORTCUTS: [&str; 2] = ["trust-ledger", "doppelganger-epochs"];
 
 /// Rewrites the config files in `backup` for the directory that the node is being restored into. Returns a warning for each setting that is
@@ -49,11 +50,11 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves machine-specific addresses out of a restored `phalanx.toml` (`own`), because they may be wrong on a new machine. Only affects
-/// lines that Phalanx itself added when upgrading from 0.7.0.
+/// Moves listen and external addresses from a backup's `phalanx.toml` (`own`) to its `last-start.toml` (`last_start`). Only lines that the
+/// upgrade from Phalanx 0.7.0 generated are moved, not lines that the operator wrote.
 ///
-/// The addresses go into `last-start.toml` (`last_start`), which stores the settings of the node's last start. There they apply only until
-/// the operator starts the node with a new configuration, meaning one that sets a beacon node.
+/// The backup may be restored on a new machine, where the addresses are wrong. In `phalanx.toml`, they would apply to every start. In
+/// `last-start.toml`, they are dropped once the operator configures the node afresh, as with `phalanx up --beacon-node …`.
 ///
 /// Returns the names of the settings that are lost because `last_start` is missing or invalid.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {

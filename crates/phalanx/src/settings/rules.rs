@@ -9,24 +9,29 @@ pub(super) enum Rule {
     /// Such a command reuses the settings of the node's last start only if no flag, environment variable or config file sets a beacon node.
     /// If one does, the given settings count as complete, and the saved ones are dropped with a warning.
     StartsNode,
-    /// Marks a command, such as `phalanx run`, that ignores keystore settings in Charon's environment variables and config files.
+    /// The command ignores keystore settings in Charon's environment variables and config files. `phalanx run` is an example.
     ///
-    /// A Charon setup may have those settings for its other commands, for example in a Docker Compose file. If `phalanx run` used them, it
-    /// would sign with the same key shares as the setup's validator client.
+    /// In a Charon setup, a separate validator client signs with the keystores. The settings may still be present, for example in a Docker
+    /// Compose file, because Charon's other subcommands use them. If `phalanx run` picked them up, both the node and the validator client
+    /// would sign with the same key shares.
     TakesNoKeystoresFromCharon,
-    /// Marks a command, such as `phalanx run`, that treats an invalid value for certain flags as a warning instead of an error. These are
-    /// the flags that an earlier release ignored, such as `--p2p-relays`, so a leftover value must not stop the node from starting.
+    /// Marks a command, such as `phalanx run`, that only warns about an invalid `p2p-relays`, `p2p-udp-address` or `overrides-file`, and
+    /// ignores the value.
+    ///
+    /// Phalanx's first release did not check these flags. An existing setup may therefore have an invalid value, which must not stop the
+    /// node from starting.
     ExcusesOnceIgnoredFlags,
     /// Marks a command, such as `phalanx up`, that fails if the `phalanx.toml` in the node's directory is unreadable. Other commands only
     /// warn.
     NeedsNodeFile,
-    /// Marks `phalanx up` and `phalanx check`. If `data-dir` is set, they ignore a `lock-file` or `private-key-file` whose value is just
-    /// the default path, such as `.charon/cluster-lock.json`. They use the file in `data-dir` instead.
+    /// If `data-dir` is set, the command ignores a `lock-file` or `private-key-file` that only spells out the default path, such as
+    /// `.charon/cluster-lock.json`. It uses the file in `data-dir` instead. Applies to `phalanx up` and `phalanx check`.
     DropsDefaultPaths,
-    /// The command always honours `data-dir` from an environment variable or a config file. `phalanx up` is an example.
+    /// Marks a command, such as `phalanx up`, that honours `data-dir` from an environment variable or config file even if `.charon`
+    /// contains a cluster lock.
     ///
-    /// For backward compatibility, other commands ignore such a value if the default directory, `.charon`, contains a cluster lock. All
-    /// commands honour the `--data-dir` flag.
+    /// In that situation, other commands use the default directory `.charon` instead, as earlier releases did. This rule does not affect
+    /// the `--data-dir` flag.
     AlwaysTakesDataDir,
     /// The directory given with `--data-dir` must exist. This rule is for commands that work without a cluster lock, such as `phalanx
     /// status`. With a mistyped path, they would otherwise use the default settings, which may point at a different node.
@@ -34,13 +39,13 @@ pub(super) enum Rule {
     /// The command fails if it is ambiguous which node is meant: an environment variable or a config file sets `data-dir` to one node,
     /// while the default directory, `.charon`, contains another. The operator must then choose with `--data-dir`.
     RefusesTwoNodes,
-    /// Marks `phalanx cluster`, which ignores the local node's settings if it is given a cluster lock or definition file as an argument.
-    /// The file may belong to a different cluster or network.
+    /// If the command is given a cluster lock or definition file as an argument, it ignores the local node's settings. The file may belong
+    /// to a different cluster or network. Applies to `phalanx cluster`.
     TakesAnyClusterFile,
-    /// The command sets up a node, so the data directory need not contain one yet. Applies to `phalanx up`.
+    /// Marks a command that sets up a node, so the data directory need not contain one yet. Applies to `phalanx up`.
     ///
-    /// This rule also changes two defaults: the node listens on the standard P2P port, and signs with local keystores instead of through a
-    /// validator client.
+    /// Such a command also has different defaults. The node listens on the standard P2P port, and its built-in validator client signs with
+    /// the local keystores.
     SetsUpNode,
     /// The command uses the same defaults as `phalanx up`: the node listens on the standard P2P port and signs with its own keystores.
     /// Applies to `phalanx check`, which assumes that the node will be started with `up`.
@@ -59,8 +64,8 @@ pub(super) enum Rule {
     IgnoresCeremonyFlags,
 }
 
-/// Each `Rule`, a special case in how settings are resolved, with the `phalanx` commands that follow it. A command's name also covers its
-/// subcommands.
+/// Maps each `Rule` to the `phalanx` commands that it applies to. A rule changes how a command finds its settings, such as whether it
+/// reuses those of the node's last start. A command's name also covers its subcommands.
 const COMMANDS: [(Rule, &[&str]); 13] = [
     (Rule::StartsNode, &["run", "up", "config check"]),
     (Rule::TakesNoKeystoresFromCharon, &["run", "config check"]),

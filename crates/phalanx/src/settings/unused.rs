@@ -96,11 +96,14 @@ impl Settings {
         table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
     }
 
-    /// Handles a setting that the command does not accept: warns, fails or ignores it, depending on the setting and its source.
+    /// Handles a setting that the current command does not accept.
     ///
-    /// All commands share the config files and environment variables, so a setting meant for another command is usually ignored silently.
-    /// Commands that run or check the node, such as `run` and `up`, warn instead. A node could otherwise run for months while its operator
-    /// believes that the setting applies.
+    /// A setting that no command knows is an error in an explicitly chosen config file, or in the default one in the working directory.
+    /// Elsewhere, such as in an environment variable, it usually gets a warning.
+    ///
+    /// A setting meant for another command is usually ignored silently, because all commands share the config files and variables. But
+    /// commands that run or check the node, such as `run` and `up`, warn. A node could otherwise run for months while its operator believes
+    /// that the setting applies.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         let origin = &setting.origin;
@@ -144,10 +147,10 @@ impl Settings {
         Ok(())
     }
 
-    /// Warns that a setting in the node's configuration has no effect, because it belongs to another `phalanx` subcommand, named `other`.
+    /// Warns that a setting has no effect on the current command, because the setting belongs to the subcommand `other`.
     ///
-    /// If `phalanx up` takes the setting, it may still be needed to set up the cluster. It is then queued for `report_set_up_settings`,
-    /// which decides whether to warn.
+    /// A setting of `phalanx up` is only queued here, because it may still be needed to set up a cluster. `report_set_up_settings` later
+    /// decides whether to warn about it.
     fn report_foreign(&mut self, setting: &Setting, other: &str) {
         let name = setting.name.as_str();
         if self.program.find_subcommand("up").is_some_and(|up| has_variable(up, name)) {

@@ -25,8 +25,10 @@ use crate::errors::wrong_usage;
 /// `run` ignores an invalid or missing value for these flags instead of failing.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
-/// The name of the flag for the CA file that validator clients' TLS certificates are checked against. An empty value does not turn the
-/// check off, since that would open the validator API to any client.
+/// The name of the flag for the CA file that validator clients' TLS certificates are checked against.
+///
+/// Passing this flag with an empty value is an error. Treating the flag as unset would turn the check off, and open the validator API to
+/// any client.
 pub(super) const CLIENT_CA_FILE: &str = "vc-tls-client-ca-file";
 
 /// The name of the flag for the execution client's RPC URL. An invalid URL causes a warning instead of an error, because earlier releases
@@ -124,16 +126,19 @@ impl Settings {
         Ok(())
     }
 
-    /// Handles a setting whose value is empty, by leaving it unset or failing. An empty environment variable or config value is ignored
-    /// with a warning.
+    /// Handles a setting whose value is empty: either leaves it unset, or fails.
     ///
-    /// An empty flag is normally an error, because it may come from an unset shell variable. Using the default could then broadcast an exit
-    /// instead of saving it, or open the validator API to any client.
+    /// An empty environment variable or config value is ignored with a warning.
     ///
-    /// But service files turn features off with empty flags. So these may be empty:
+    /// An empty command-line flag is normally an error, because it may come from an unset shell variable. For example, ignoring an empty
+    /// `--output-dir` in `phalanx exit sign` could broadcast an exit instead of saving it.
     ///
-    /// - Global flags and the flags of `phalanx run`, except for `--data-dir` and `--vc-tls-client-ca-file`.
-    /// - `--consensus-protocol`.
+    /// But service files turn features off with empty flags. So the flags of `phalanx run`, global flags and `--consensus-protocol` are
+    /// ignored with a warning, except for these:
+    ///
+    /// - An empty `--data-dir` or `--vc-tls-client-ca-file` is still an error. Ignoring the latter would open the validator API to any
+    ///   client.
+    /// - An empty `--validator-keys-dir` gets no warning. It is the documented way to leave signing to another program.
     fn leave_unset(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {

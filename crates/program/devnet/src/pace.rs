@@ -32,8 +32,8 @@ const MOST_THREADS: usize = 4;
 /// time that they need, because a shared machine may be slower during the run than during the benchmark.
 const UNOPTIMISED_SLOT_MS: f64 = 8_000.0;
 
-/// The slot duration that four nodes with 32 validators can keep up with when compiled with optimisations. It applies to the benchmark's
-/// baseline, a two-CPU machine that signs at `REFERENCE_RATE`.
+/// The slot duration to use for four nodes with 32 validators in an optimised build, on a machine that signs at `REFERENCE_RATE`. The
+/// durations for other clusters and machines are scaled from this one.
 const OPTIMISED_SLOT_MS: f64 = 3_000.0;
 
 /// Slot durations are rounded up to a multiple of this, so that benchmark noise rarely changes them.
@@ -106,10 +106,11 @@ fn time_at_rate(rate: f64, reference: Duration) -> Duration {
     reference.mul_f64((REFERENCE_RATE / rate).clamp(1.0, GREATEST_SLOWNESS))
 }
 
-/// Estimates a cluster's work per slot, relative to four nodes with 32 validators.
+/// Estimates a cluster's work per slot, as a multiple of the work of four nodes with 32 validators.
 ///
-/// Consensus costs the same for any number of validators. The first 32 validators are in the sync committee, and so sign in every slot. The
-/// rest attest only once per epoch.
+/// The work is proportional to the number of nodes. In the baseline, half of it is consensus, which costs the same for any number of
+/// validators. The other half is signing. The first 32 validators count in full, because they are in the sync committee and sign in every
+/// slot. Each further validator only attests, once per epoch, and counts as one eighth.
 fn relative_work(nodes: u8, validators: u64) -> f64 {
     let members = validators.min(32);
     let signers_in_slot = members as f64 + (validators - members) as f64 / 8.0;

@@ -124,8 +124,10 @@ struct Run {
     _relay: Option<Relay>,
     /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
-    /// The files of the clusters from before each operator replacement. They are kept because all later clusters live inside the original
-    /// cluster's directory. If that directory is temporary, dropping the original `Files` deletes it.
+    /// The files of the clusters from before each operator replacement, oldest first.
+    ///
+    /// The first entry must live until the run ends. Dropping it deletes the original cluster's directory if that is temporary, and all
+    /// later clusters are inside that directory.
     previous: Vec<Files>,
 }
 

@@ -68,10 +68,13 @@ pub struct ValidatorClientConfig {
     pub node: Url,
     /// The signing keys: one key share per validator, or the validators' full secret keys.
     pub shares: Vec<SecretKey>,
-    /// True if the keys are shares, in which case the node combines the selection proofs. With full keys, the client can use a plain beacon
-    /// node.
+    /// True if the client signs with key shares. Its selection proofs are then partial, so the client sends them to the Phalanx node to be
+    /// combined.
+    ///
+    /// False if the client has full keys. It then skips that step, and so also works with an ordinary beacon node.
     pub distributed: bool,
-    /// Whether the client uses builders.
+    /// Whether the client accepts blocks from builders. If true, the client sends builder registrations, signs the authorisations for bid
+    /// requests, and requests blocks with a non-zero builder boost factor.
     pub builder: bool,
     /// The fee recipient that the client sends to the node.
     pub fee_recipient: Address,
@@ -180,7 +183,8 @@ impl Session {
         self.spec.genesis.genesis_time.saturating_add_signed(self.clock.now_ns() / 1_000_000_000)
     }
 
-    /// Returns the validators that this client signs for, by index, with the public keys by which its node refers to them.
+    /// Returns the validators that this client signs for, as a map from validator index to the public key of the client's signing key. If
+    /// the client holds key shares, that is the share's public key, not the validator's.
     fn validators(&self) -> BTreeMap<ValidatorIndex, PublicKeyBytes> {
         self.client.duties().validators()
     }

@@ -82,7 +82,10 @@ impl Payments {
             .collect()
     }
 
-    /// Returns the slot of the block used to estimate a missed block's reward: the last block before it, or else the epoch's first.
+    /// Returns the slot of a block whose reward serves as the estimate for the block missed in slot `missed`.
+    ///
+    /// This is the epoch's last block before `missed`, from any proposer. If there is no earlier block, it is the epoch's first block.
+    /// Returns `None` if the epoch has no blocks.
     pub fn block_like(&self, missed: Slot) -> Option<Slot> {
         self.blocks.range(..missed).next_back().or(self.blocks.first_key_value()).map(|(slot, _)| *slot)
     }
@@ -118,8 +121,10 @@ pub struct Accounts {
     pub(super) late: i64,
 }
 
-/// The internal form of a [`Loss`](super::Loss): a reward that was lost, and why. Unlike `Loss`, this type identifies operators by their
-/// index in the current cluster lock, not by name.
+/// A lost reward, with the reason for the loss and the operators who did not take part in the duty.
+///
+/// This is the internal form of a [`Loss`](super::Loss). It identifies those operators by their index in the current cluster lock, not by
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lost {
     pub(super) duty: PaidDuty,
@@ -390,11 +395,15 @@ impl Clerk<'_> {
     }
 }
 
-/// Returns a block's execution reward in Gwei, and whether it is an estimate. Only the node that fetched a block from its beacon node
-/// learns the value.
+/// Returns the execution reward of the cluster's block in Gwei, and whether that figure is an estimate. Returns `None` if this node has no
+/// plausible figure.
 ///
-/// A builder's promised payment is not income until it is seen on chain. Until then, only the part of the bid that the chain enforces is
-/// counted.
+/// The figure is an estimate in two cases:
+///
+/// - The cluster chose a candidate block that this node did not fetch, so its value is unknown here. The value of this node's best
+///   candidate for the slot is used instead.
+/// - The builder's bid promises an extra payment that the protocol does not enforce. The figure leaves that payment out, so the real reward
+///   may be higher.
 fn execution_reward(seen: &SeenDuty) -> Option<(i64, bool)> {
     let mut offers = seen.offers.clone();
     offers.extend(seen.promises.iter().map(|(hash, bid)| (*hash, bid.value_gwei)));

@@ -14,10 +14,10 @@ use crate::received::{Bound, Execution, FeeEvidence, Received, UnknownReason};
 #[cfg(test)]
 mod tests;
 
-/// The threshold (0.01 ETH) below which this node's candidate block is not used to detect underpayment. The candidate is the block that
-/// this node fetched for the slot, which may differ from the one that the cluster proposed.
+/// The minimum value (0.01 ETH) that this node's own block must have to serve as a benchmark for underpayment.
 ///
-/// If the candidate is worth at least this much, a proposed block that paid less than half of the candidate's value counts as underpaid.
+/// This node fetches its own block for each proposal, but the cluster may choose another. If the own block is worth at least this much and
+/// the chosen block pays less than half of that value, the chosen block counts as underpaid.
 const NOTABLE_GWEI: u64 = 10_000_000;
 
 /// The result of checking whether a block's fees reached the fee recipient.
@@ -31,8 +31,11 @@ pub enum FeeOutcome {
     Underpaid,
     /// The fees went to another address, and the chain shows that the fee recipient received nothing.
     Diverted,
-    /// The block earned no fees. Either its execution payload is not on the chain, or the payload is empty although there were fees to
-    /// earn.
+    /// The block earned no fees, although it should have. This happens in two ways:
+    ///
+    /// - The block's execution payload did not become part of the chain, which is possible from Gloas on.
+    /// - The payload has no transactions, although fees were available. The evidence is that this node's beacon node offered a block worth
+    ///   at least 0.01 ETH (`NOTABLE_GWEI`) for the same slot.
     Missing,
     /// It is unknown whether the fee recipient was paid: the chain does not show it, or no beacon node returned the data.
     #[default]
@@ -51,10 +54,11 @@ pub struct Fee {
     pub outcome: FeeOutcome,
     /// The fee recipient address in the block itself. In a builder's block this is usually the builder's address.
     pub named_address: Option<Address>,
-    /// The amount that the fee recipient received, if the chain shows one.
+    /// What the fee recipient received, or `None` if the check found no amount.
     ///
-    /// If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is the most that the fee recipient can have received. The chain does not
-    /// always show the exact payment, so a fault is reported only if even that amount is too low.
+    /// The chain does not always show the exact payment, so this may be a bound. If `outcome` is a fault, such as `Underpaid`, it is
+    /// normally an upper bound. The exception is a Gloas builder that provably paid what it promised. The amount is then a lower bound,
+    /// even if it is small enough to count as `Underpaid`.
     pub paid_gwei: Option<u64>,
     /// How `paid_gwei` was determined, such as from a transaction receipt or from the fee recipient's balance.
     pub evidence: FeeEvidence,
@@ -74,15 +78,18 @@ pub struct Fee {
     /// The amount that the builder promised to transfer to the fee recipient within the execution payload. It is in addition to `bid_gwei`,
     /// but the protocol does not enforce it. `None` unless the block has a builder's bid (Gloas).
     pub promised_gwei: Option<u64>,
-    /// The part of the builder's promised payment (`promised_gwei`) that the cluster counts when comparing bids. A builder can break its
-    /// promise, so the cluster configures a cap for each builder. This value uses the cap that was in effect when the block's fees were
-    /// checked.
+    /// The part of the builder's promised payment (`promised_gwei`) that the cluster counts when comparing bids. `None` unless the block
+    /// has a builder's bid (Gloas).
+    ///
+    /// A builder can break its promise, so the cluster sets a cap for each builder. This value uses the cap at the time of the fee check,
+    /// which runs after the proposal.
     pub trusted_gwei: Option<u64>,
-    /// The amount that the payload paid towards `promised_gwei`, if known.
+    /// How much the builder paid the fee recipient inside the execution payload, if known. The builder's bid promised to pay
+    /// `promised_gwei` in that way.
     pub promise_paid_gwei: Option<u64>,
 }
 
-/// Whether the chain adopted the payload that a Gloas bid committed to, and what the node knows about it.
+/// Whether the execution payload of a Gloas bid became part of the chain, with the payload's contents if this node has fetched them.
 #[derive(Clone, Copy, Debug)]
 pub enum BidPayload<'a> {
     /// The bid's execution payload did not become part of the chain, because the following beacon block does not build on it.
@@ -146,11 +153,12 @@ impl Fee {
         }
     }
 
-    /// Checks whether a Gloas block paid the fee recipient, and returns `self` with the result filled in. `signer` is the builder on the
-    /// cluster's list whose key signed the bid.
+    /// Checks whether a Gloas block paid the fee recipient. Returns `self` with the outcome, the amounts and the evidence filled in.
     ///
-    /// The builder owes the whole `execution_payment` that its bid promises to pay inside the payload. The cap on such promises
-    /// (`trusted_gwei`) applies only when the cluster compares bids, and does not reduce what is owed.
+    /// `signer` is the builder that signed the bid, or `None` if no builder on the cluster's list of builders did.
+    ///
+    /// A bid can promise a payment inside the payload (`execution_payment`). The builder owes that whole amount, even if the cluster
+    /// counted only a part of it when comparing bids.
     #[must_use]
     pub fn of_bid(
         self,
@@ -222,14 +230,19 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.promised_gwei)
     }
 
-    /// Returns true if the builder paid less than `trusted_gwei`. That is the payment promised in its bid, capped at the amount for which
-    /// the cluster trusts this builder.
+    /// Whether the builder failed to pay the part of its promise that the cluster trusted it for.
+    ///
+    /// On top of its bid's value, a builder can promise an extra payment that the protocol does not enforce. When comparing bids, the
+    /// cluster counts that promise only up to a cap for each builder. With a promise of 5 ETH and a cap of 1 ETH, this returns true if the
+    /// extra payment was below 1 ETH.
     pub fn is_trust_broken(&self) -> bool {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
 
-    /// Records that it is unknown whether the block paid the fee recipient, and why. Also clears `leader`, the operator who chose the
-    /// block, so that nobody is blamed without evidence.
+    /// Marks the block's fee payment as unknown, for the given `reason`.
+    ///
+    /// Also clears `leader`, the operator whose node proposed the block in the cluster's consensus. That operator must not be blamed for
+    /// lost fees without evidence.
     #[must_use]
     pub fn unknown(self, reason: UnknownReason) -> Fee {
         Fee { outcome: FeeOutcome::Unknown, reason: Some(reason), leader: None, ..self }

@@ -116,7 +116,8 @@ pub struct Totals {
     pub attestations: i64,
     /// The number of attestations that the chain included.
     pub included: i64,
-    /// The number of attestations for which a head reward was available. There is none while the chain is not finalizing.
+    /// The number of attestations that could have earned a head reward. The chain pays no head rewards during an inactivity leak, so
+    /// attestations from such a period are not counted.
     pub heads_due: i64,
     /// The number of attestations that had the correct head and were included in the next slot.
     pub correct_heads: i64,
@@ -273,9 +274,10 @@ pub struct Proposal {
     pub consensus_gwei: Option<i64>,
     /// The amount that the payload pays the fee recipient, if this node knows or can estimate it.
     pub execution_gwei: Option<i64>,
-    /// Whether the execution reward in `execution_gwei` is only an estimate. For example, if the cluster chose another node's block, this
-    /// node uses the value of the block that it fetched itself. If the chain does not show the exact payment, the estimate may be an upper
-    /// bound.
+    /// Whether `execution_gwei` is only an estimate. Two examples:
+    ///
+    /// - The cluster chose another node's block, so this node uses the value of a block that it fetched itself.
+    /// - The chain shows a transfer to the fee recipient, but not whether the transfer succeeded. The amount is then an upper bound.
     pub is_execution_estimated: bool,
     /// Whether this node has verified on the chain that the fee recipient received the amount in the `execution_gwei` field.
     pub is_execution_verified: bool,
@@ -312,8 +314,10 @@ impl PaidDuty {
 /// operators who did not take part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Loss {
-    /// The slot of the earliest duty that this `Loss` covers. If this node has no record of performing or missing those duties, it is the
-    /// epoch's first slot.
+    /// The slot of the earliest duty that this `Loss` covers.
+    ///
+    /// The chain reports attestation rewards per epoch, so an attestation's slot comes from this node's own records. If the node has no
+    /// such record, for example because it was offline, the epoch's first slot is used.
     pub slot: u64,
     /// The start time of `slot`, in Unix seconds.
     pub time: u64,

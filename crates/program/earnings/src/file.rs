@@ -1,8 +1,12 @@
 //! Writes the earnings history, an SQLite database with totals per validator and day.
 //!
-//! Validators are identified by public key and operators by node key, so the file survives cluster changes. Each epoch that is not final
-//! records what it added to the totals, so that it can be reverted after a reorg. Every operation uses its own connection and a single
-//! transaction, so a deleted file or a full disk cannot leave a broken connection behind.
+//! Validators are identified by public key and operators by node key, so the file survives cluster changes.
+//!
+//! A reorg can change the rewards of an epoch that is not finalized. For each such epoch, the database remembers the amounts that were
+//! added to the totals, so that they can be subtracted again.
+//!
+//! Every operation uses its own connection and a single transaction, so a deleted file or a full disk cannot leave a broken connection
+//! behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -65,8 +69,10 @@ const TABLES: &str = "
     CREATE TABLE losses (epoch, number, slot, duty, count, validator, lost_gwei, reason, missing TEXT,
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
 
-/// Tables that were added later. Earlier releases neither create nor read them, so they need no new schema version. [`Fee`] and
-/// [`BlockSteps`] are stored as JSON.
+/// The SQL that creates the tables which were added after the first version of the schema. They hold each block's fee check and timings,
+/// and per-epoch attestation figures. [`Fee`] and [`BlockSteps`] are stored as JSON.
+///
+/// An older release ignores these tables, so adding them needed no new schema version.
 const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
@@ -221,8 +227,10 @@ impl HistoryFile {
         Ok(aside)
     }
 
-    /// Returns the epochs from `from` onwards that the earnings database contains. The result also has the history's first epoch, and all
-    /// stored epochs that are not finalized yet.
+    /// Returns which epochs the earnings database contains.
+    ///
+    /// `from` limits only the `stored` field of the result, which lists the epochs from `from` onwards. The other fields cover the whole
+    /// database: its first epoch, and the epochs that are not finalized yet.
     pub fn progress(&self, from: Epoch) -> Result<Progress, FileError> {
         let file = connect(&self.path)?;
         let epoch = |number: i64| Epoch(number.cast_unsigned());
@@ -250,7 +258,8 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the current operators' names, and adds to their signature counts.
+    /// Adds `signatures` to the daily counts of how many of the cluster's attestations each operator has partially signed. Also stores
+    /// `names`, the current operators' names in the order of the cluster lock.
     pub fn add_signatures(&self, names: &[String], signatures: &Signatures) -> Result<(), FileError> {
         self.write(|file| {
             file.execute("UPDATE operators SET position = NULL", [])?;
@@ -319,7 +328,8 @@ impl HistoryFile {
         Ok(connect(&self.path)?.prepare(query)?.exists(params![signed(slot.0), block.0])?)
     }
 
-    /// Removes an epoch's stored earnings, and subtracts them from the daily totals, because a reorg has changed the epoch.
+    /// Removes an epoch's stored earnings, and subtracts them from the daily totals. Call this when a reorg has replaced blocks on which
+    /// those earnings were based.
     pub fn take_back(&self, epoch: Epoch) -> Result<(), FileError> {
         self.write(|file| self.remove(file, epoch))
     }

@@ -41,8 +41,11 @@ impl Block {
         }
     }
 
-    /// Returns the fees that the fee recipient was owed for this block but did not receive. A builder's broken promise counts only up to
-    /// `trusted_gwei`, the part that the cluster relied on. `None` if the fees were paid, or if the payment is unchecked or unknown.
+    /// Returns the fees that the fee recipient was owed for this block but did not receive. `None` if the fees were paid, or if the payment
+    /// is unchecked or unknown.
+    ///
+    /// A builder's bid can promise any sum, but the cluster relies on a promise only up to a cap for that builder. If the builder breaks
+    /// its promise, the loss is measured against the capped amount (`trusted_gwei`).
     pub(crate) fn loss(&self) -> Option<Loss> {
         let fee = self.fee.as_ref()?;
         let reason = match fee.outcome {
@@ -70,8 +73,10 @@ impl Block {
         })
     }
 
-    /// Corrects `totals` with what the chain shows that this block paid the fee recipient. That amount, if known, replaces the execution
-    /// reward that the beacon node had predicted. Any underpayment counts as lost fees.
+    /// Updates `totals` with the result of this block's fee check.
+    ///
+    /// `totals` must already include the block's execution reward as the beacon node predicted it. If the check found the actual payment on
+    /// chain, the payment replaces the prediction. If the fee recipient got less than it was owed, the shortfall is added to the lost fees.
     pub(crate) fn correct(&self, totals: &mut Totals) {
         let forecast = self.forecast.execution_gwei.unwrap_or(0);
         totals.add(fees_of(&self.forecast, forecast.saturating_neg()));

@@ -1,4 +1,7 @@
-//! An in-memory journal of what this node observed about recent rewarded duties, kept until the chain reports what they earned.
+//! An in-memory journal of how this node's recent attestations, sync committee messages and block proposals went. For example, it records
+//! which peers were online, and why a duty was missed.
+//!
+//! The chain reports a duty's reward only later. The journal is then used to explain any lost reward.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -206,14 +209,14 @@ impl Journal {
         }
     }
 
-    /// Returns the data for judging whether the cluster's block in `slot` paid enough. Each part is `None` if unknown:
+    /// Returns two facts for judging whether the cluster's block in `slot` paid enough. Each is `None` if unknown.
     ///
-    /// - The operator who picked the block as consensus leader.
-    /// - What this node's own candidate block would have paid, in Gwei. With several candidates, the lowest value is used, so that an
-    ///   inflated one cannot make the picked block look underpaid.
+    /// 1. The consensus leader who chose the block.
+    /// 2. The value, in Gwei, of the block that this node fetched for the slot. If the node fetched several, the lowest value is used, so
+    ///    that an inflated value cannot make the chosen block look underpaid.
     ///
-    /// A builder's bid may include a payment that the protocol does not enforce. The beacon node may overrate such a bid, so `worth_gwei`
-    /// is called to value it instead.
+    /// A block's value normally comes from the beacon node. But the beacon node may overrate a bid that promises a payment which the
+    /// protocol does not enforce. The value of a block with such a bid comes from `worth_gwei`.
     pub fn proposal(
         &self,
         slot: Slot,
@@ -227,7 +230,10 @@ impl Journal {
         (seen.author, offers.into_values().min())
     }
 
-    /// Returns and resets the counts of how many attestations each operator has signed.
+    /// Returns the operators' participation counts since the previous call, and resets them.
+    ///
+    /// For each epoch, the result has the number of attestations that a quorum of operators signed, and how many of those each operator
+    /// signed.
     pub fn take_signatures(&self) -> Signatures {
         std::mem::take(&mut self.signatures.lock())
     }

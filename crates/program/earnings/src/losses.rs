@@ -15,13 +15,13 @@ const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offli
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
 
-/// A summary of the rewards lost by a group of duties. They failed for the same reason, and the same operators did not take part in them.
+/// The rewards lost to one cause, summed over all duties that have the same failure reason and the same set of absent operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause {
     /// A description of the affected duties, such as `1 block, 2 attestations`.
     pub what: String,
-    /// The machine-readable reason code shared by the `Loss` records in this group, or `too_few_nodes` for a cluster outage. The `why`
-    /// field explains it in words.
+    /// The machine-readable code for why these duties lost rewards. It is `too_few_nodes` if they failed because too few of the cluster's
+    /// nodes took part.
     pub reason: String,
     /// The operator-facing explanation of the reason.
     pub why: &'static str,

@@ -19,7 +19,7 @@ use super::figures::{
 use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
 
-/// The number of recent epochs whose earnings a [`Summary`] lists. `SHOWN_ROWS` limits its proposals and losses.
+/// The number of recent epochs whose earnings a [`Summary`] lists.
 const SHOWN_EPOCHS: u64 = 64;
 const SHOWN_ROWS: i64 = 50;
 
@@ -240,8 +240,11 @@ impl Reader {
         self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
     }
 
-    /// Returns the proposal timelines of all missed blocks, newest first. The stored chain data decides whether a block was missed. For an
-    /// epoch that is not stored yet, this falls back on the node's own observations.
+    /// Returns the timeline of each block proposal that the cluster missed, newest first. A timeline shows when the block was requested,
+    /// agreed on, signed and published.
+    ///
+    /// A block counts as missed if the earnings database says that the chain lacks it. If the database does not cover that slot yet, this
+    /// node's own record of the proposal decides.
     pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
         let booked = self.blocks(&self.due, i64::MAX)?;
         let is_missed: BTreeMap<u64, bool> =

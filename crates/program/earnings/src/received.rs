@@ -21,10 +21,11 @@ pub enum FeeEvidence {
     /// The evidence is the receipt of the block's last transaction, in which a builder pays the fee recipient. The receipt shows whether
     /// that transaction succeeded.
     Receipt,
-    /// The amount paid is the sum of the block's transfers to the fee recipient. A transfer may have failed, so this is only an upper
-    /// bound, and is counted as an estimate.
+    /// The amount is the sum of the transactions in the block that send ETH to the fee recipient. Such a transaction may have failed, so
+    /// the sum is only an upper bound.
     ///
-    /// Records from Phalanx 0.4.0 or earlier may have the outcome `Paid` on this evidence alone.
+    /// An upper bound cannot prove that the fees were paid. But fee checks stored by Phalanx 0.4.0 or earlier may have the outcome `Paid`
+    /// on this evidence alone.
     Transfer,
     /// The amount paid was derived from the builder's bid. The beacon chain itself pays the bid's value out of the builder's stake.
     Bid,
@@ -40,13 +41,14 @@ pub enum FeeEvidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UnknownReason {
-    /// The check needs both the cluster's block and the block after it, and no beacon node returned one of the two.
+    /// No beacon node returned a block that the fee check needs. The check always needs the cluster's block. From Gloas on it also needs
+    /// the next block, which shows whether the payload became part of the chain.
     BlockNotShown,
     /// The execution payload of the cluster's Gloas block is on the chain, because the following block builds on it. But no beacon node
     /// returned that payload.
     PayloadNotShown,
-    /// The execution payload of the cluster's Gloas block is not on the chain, because the following block does not build on it. The bid is
-    /// then paid from the builder's stake only if enough validators attested to the block in time, which this node does not check.
+    /// It is unknown whether the builder's bid was paid, because the next block skipped the payload of the cluster's block (Gloas). The bid
+    /// for a skipped payload is paid only if enough validators attested to the block in time. This node does not check those attestations.
     PayloadNotAdopted,
     /// No execution client is configured.
     NoExecutionNode,
@@ -93,27 +95,33 @@ pub(crate) struct Bound {
 /// Lower and upper bounds on what a payload paid the fee recipient.
 #[derive(Debug)]
 pub(crate) struct Received {
-    /// A lower bound on what the payload paid the fee recipient, in Wei. It is the amount that the last transaction provably paid, because
-    /// that is where builders put their payment.
-    pub(crate) payment: Bound,
-    /// The priority fees that the validator's fee recipient received, as shown by its balance increase. `None` if the payload's
-    /// `fee_recipient` field names another address, or if the balance does not show the amount.
-    pub(crate) priority_fees: Option<Bound>,
-    /// The fee recipient's balance increase in this block, in Wei, minus withdrawals and transfers before the last transaction. The
-    /// remainder may be the builder's payment, because builders pay in the last transaction.
+    /// What the payload's last transaction paid the fee recipient, as proven by its receipt or by the recipient's balance. Zero if neither
+    /// proves a payment.
     ///
-    /// `None` if the amount cannot be determined. Also `None` if the last transaction failed and the payload's `fee_recipient` is another
-    /// address, because any increase could then be unrelated income.
+    /// Builders pay in the last transaction. The recipient may have received more in other ways, so this is a lower bound.
+    pub(crate) payment: Bound,
+    /// The priority fees that the validator's fee recipient earned. They are taken to be the part of its balance increase that transfers
+    /// and withdrawals do not explain.
+    ///
+    /// `None` if the payload sends its priority fees to another address, or if the balance is unknown. Also `None` unless that part is
+    /// positive and no more than the block's transactions can have paid in fees.
+    pub(crate) priority_fees: Option<Bound>,
+    /// The fee recipient's balance increase, minus withdrawals and transfers from all but the last transaction. A builder's payment would
+    /// show up here, but so would unrelated income.
+    ///
+    /// `None` if the balance is unknown or the result would be negative. Also `None` if the builder seems not to have paid: the last
+    /// transaction failed, and the block's priority fees go to another address.
     unexplained: Option<Bound>,
     /// An upper bound on what the fee recipient received from this payload, as transfers or priority fees. `None` if the available data
     /// gives no bound.
     pub(crate) most: Option<Bound>,
-    /// Why the exact amount that the payload paid the fee recipient is unknown. It is reported only if the check is inconclusive, because
-    /// this struct's bounds prove neither that the fee recipient was paid enough nor that it was paid too little.
+    /// Why the exact amount paid is unknown, such as a missing execution client. Used only if this struct's lower and upper bounds cannot
+    /// show whether the fee recipient was paid enough.
     pub(crate) reason: UnknownReason,
 }
 
-/// The increase in the fee recipients' balances in one block, in Wei, excluding withdrawals.
+/// The total amount by which one block raised the balances of a validator's fee recipients, in Wei and excluding withdrawals. A validator
+/// has more than one valid fee recipient for a short time after the address is changed.
 #[derive(Clone, Copy)]
 struct Gain {
     wei: u128,
@@ -194,13 +202,14 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// Returns the amount that the payload's last transaction is proven to have paid the fee recipient, or zero if there is no proof.
+    /// Returns what the payload's last transaction is proven to have paid the fee recipient, or zero if there is no proof. The result is
+    /// thus a lower bound.
     ///
-    /// The proof is normally a successful receipt. Failing that, it is a balance increase that matches the amount sent, allowing for
-    /// priority fees.
+    /// The usual proof is a successful receipt. Without one, the recipient's balance can serve: `unexplained` must be at least the amount
+    /// sent, and exceed that amount by at most `most_fees`.
     ///
     /// - `gain` is the recipient's balance increase in the block.
-    /// - `unexplained` is that increase minus the transfers in earlier transactions, in Wei.
+    /// - `unexplained` is `gain` minus what earlier transactions sent to the recipient, in Wei.
     /// - `most_fees` is the most that the recipient can have earned in priority fees, in Wei.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
@@ -226,8 +235,10 @@ impl LastTransaction {
         Bound::default()
     }
 
-    /// Returns how much Wei this transaction may have paid the fee recipient that would not show in the recipient's balance. The recipient
-    /// may be a contract that immediately forwards what it receives.
+    /// Returns the amount, in Wei, that the fee recipient may have received from this transaction and immediately passed on.
+    ///
+    /// The recipient may be a contract that forwards whatever it receives. Its balance would then not show the payment. So the result is
+    /// normally the whole amount sent to the recipient. It is zero if, for example, the transaction failed.
     fn may_be_passed_on(&self) -> u128 {
         match self.has_succeeded {
             Some(false) => 0,
@@ -310,8 +321,14 @@ impl Received {
         }
     }
 
-    /// Returns a lower bound on what the payload paid the fee recipient, to compare with `promised_gwei`. That is the amount which the
-    /// builder's bid promised to pay inside the payload.
+    /// Returns a lower bound on what the builder paid towards its promise of `promised_gwei`.
+    ///
+    /// A builder normally pays with the block's last transaction, or by directing the priority fees to the fee recipient. The bound is the
+    /// sum of the two.
+    ///
+    /// A payment from inside a contract shows only in the fee recipient's balance. So if the sum falls short, but the part of the balance
+    /// increase that has no known source (`unexplained`) is exactly `promised_gwei`, that part is returned instead. Unrelated income is
+    /// unlikely to match to the Gwei.
     pub(crate) fn towards_promise(&self, promised_gwei: u64) -> Bound {
         let mut paid = self.payment;
         if let Some(fees) = self.priority_fees {
@@ -326,11 +343,13 @@ impl Received {
 }
 
 /// Returns an upper bound on what the fee recipient received in a block, based on its balance increase `gain`. Returns `None` if the
-/// recipient also spent funds in the block, because the amount spent is unknown.
+/// recipient sent a transaction or its balance fell, because it has then spent an unknown amount.
 ///
-/// `transferred` is the sum of the block's transfers to the recipient, in Wei. If `gain` is at least that much, the bound is `gain`.
-/// Otherwise the recipient may be a contract that forwarded the transfers. They would then be missing from `gain`, so the bound is `gain`
-/// plus `transferred`.
+/// `transferred` is what the block's transactions sent to the recipient, in Wei. If `gain` is at least that much, the recipient is assumed
+/// to have kept all its income, and the bound is `gain`.
+///
+/// A smaller `gain` suggests a contract that immediately forwards what it receives, which needs no transaction of its own. The bound is
+/// then `gain` plus `transferred`.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -341,13 +360,12 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     Some(Bound::by_balance(gain.wei))
 }
 
-/// Returns an upper bound on what the fee recipient received: the sum of the block's transfers to it, as if they had succeeded. The bound
-/// holds only if no transaction before the last calls an unknown contract, which could pay more.
+/// Returns an upper bound on the fee recipient's income from a block, by adding up the block's transfers to that address. The bound holds
+/// only if no transaction calls an unknown contract, which could pay more. The caller must check this for all transactions before `last`,
+/// and also that the block's priority fees go to another address.
 ///
-/// - `offered_earlier` is the sum, in Wei, of the transfers before the last transaction.
-/// - `last` is the last transaction, in which builders pay. It is left out if its receipt shows that it failed.
-///
-/// Returns `None` if `last` has to be included, but its amount is unknown.
+/// `offered_earlier` is the total of those earlier transfers, in Wei. The amount of `last` is added unless its receipt shows a failure.
+/// Returns `None` if that amount is needed but unknown.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

@@ -94,11 +94,12 @@ pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError>
     Ok(output.flush()?)
 }
 
-/// Replaces the earnings database at `path` with a new file built from `rows`, the output of `export_rows`. The old file is never opened
-/// here. A separate process reads it and exports the rows.
+/// Replaces the earnings database at `path` with a new file built from `rows`, the output of `export_rows`. This function never opens the
+/// old file. A separate process reads the old file and exports the rows.
 ///
-/// `end_reader` must stop that process. It is called before the new file is moved into place, because that process has write access to
-/// `path`, which SQLite needs to undo an interrupted change.
+/// That process has write access to `path`, because SQLite may have to roll back an interrupted write before it can read. If the process
+/// kept running, it could also modify the new file. So `end_reader` must stop the process, and is called before the new file is moved into
+/// place.
 ///
 /// # Errors
 /// The rows are incomplete or match no table, or the new file cannot be written. The old file is then left in place.

@@ -63,11 +63,13 @@ impl<'a> Transaction<'a> {
         self.gas_limit.saturating_mul(self.tip)
     }
 
-    /// Returns the Wei that the transaction pays to `recipients` if it succeeds in a block with this timestamp. The payment may be direct,
-    /// or go through `FORWARDER`, the contract through which builders pay proposers.
+    /// Returns the Wei that the transaction pays to `recipients` if it succeeds, or `None` if that cannot be determined.
     ///
-    /// Returns `None` if the transaction goes to another address, whose code could pay anybody, or if it calls `FORWARDER` with unusual
-    /// input.
+    /// The amount is known for a direct transfer to one of `recipients`, and for a well-formed call to `FORWARDER`. Any other transaction
+    /// gives `None`, because it might run code that pays anybody.
+    ///
+    /// `FORWARDER` is a contract through which builders pay proposers. A call to that contract pays nothing unless its input has the
+    /// block's `timestamp`.
     pub(crate) fn offers(&self, recipients: &[Address], timestamp: u64) -> Option<u128> {
         let to = self.to?;
         if recipients.contains(&to) {

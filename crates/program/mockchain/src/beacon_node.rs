@@ -12,8 +12,10 @@ pub(crate) const UNKNOWN_PARENT: Root = Root([0xBA; 32]);
 /// The fee recipient that a beacon node with the `WrongFeeRecipient` fault puts in its blocks.
 pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
 
-/// The settings of one mock beacon node. The default is the node at [`Chain::url`](crate::Chain::url), which sees and builds blocks without
-/// delay.
+/// The settings of one mock beacon node, such as its delays and simulated faults.
+///
+/// By default, a beacon node has no faults, and sees and builds blocks without delay. The beacon node at [`Chain::url`](crate::Chain::url)
+/// uses these defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNode {
     /// Identifies the mock beacon node. Each one builds its own distinct local payloads, derived from this number. A payload is available
@@ -29,7 +31,7 @@ pub struct BeaconNode {
     pub build_ms: u32,
     /// The clients that the beacon node claims to run. With `None`, it reports itself as `phalanx-devnet`.
     pub clients: Option<Clients>,
-    /// The beacon node's faults.
+    /// The faults that the beacon node simulates, such as responding slowly or being stuck on an old head.
     pub behaviour: Behaviour,
 }
 

@@ -120,8 +120,11 @@ impl Builder {
         interop_key(u64::from(u32::MAX) - self.index())
     }
 
-    /// Returns the builder with the highest bid, among the p2p builder and those in the proposer's `config`. A bid's value is its payment
-    /// from the builder's stake, plus its promised payment up to the proposer's `max_execution_payment`.
+    /// Returns the mock builder with the highest Gloas bid for `slot`. The bidders are `Builder::Public`, which simulates bidding over
+    /// gossip, and the builders listed in the proposer's `config`.
+    ///
+    /// Bids are ranked by `value` plus `execution_payment`. The `execution_payment` counts only up to the `max_execution_payment` that
+    /// `config` sets for the builder.
     pub(crate) fn winner(config: &BuilderConfig, slot: Slot) -> Builder {
         let public = (Builder::Public, Builder::Public.value_gwei(slot));
         let direct = config.builders.iter().filter_map(|entry| counted_bid(entry, slot));

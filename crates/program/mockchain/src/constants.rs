@@ -11,8 +11,8 @@ pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 /// The number of genesis validators that the mock chain runs itself in `phalanx rehearsal`, beside those of the user's test cluster. It is
 /// small, so that even a cluster with one validator gets to propose blocks.
 pub(crate) const OTHERS: u64 = 8;
-/// The waiting periods on the local test chain of `phalanx rehearsal`, in epochs: until an activation or exit takes effect, until a
-/// validator may exit, and until its stake is paid out.
+/// The value of `MAX_SEED_LOOKAHEAD`, `SHARD_COMMITTEE_PERIOD` and `MIN_VALIDATOR_WITHDRAWABILITY_DELAY` on the test chain of `phalanx
+/// rehearsal`. Each is only this many epochs, so that validators activate, exit and withdraw quickly.
 pub(crate) const REHEARSAL_WAIT_EPOCHS: u64 = 2;
 /// The fee recipient of a proposer whose client sent none.
 pub(crate) const UNPREPARED_FEE_RECIPIENT: Address = Address([0; 20]);
@@ -28,7 +28,8 @@ pub(crate) const BLOBS_AT_MOST: usize = 32;
 pub(crate) const PAYLOAD_KIB_AT_MOST: usize = 2048;
 /// How far a builder registration's timestamp may be ahead of the clock, in seconds.
 pub(crate) const REGISTRATION_AHEAD_SECONDS: u64 = 10;
-/// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in every preset.
+/// The number of epochs from a validator's exit until its stake can be withdrawn. The spec calls this
+/// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`. The mock chain uses the same value for every preset.
 pub(crate) const WITHDRAWABILITY_DELAY_EPOCHS: u64 = 256;
 /// How many epochs a fee recipient stays valid, not counting the epoch in which the validator client sent it.
 pub(crate) const PREPARED_EPOCHS: u64 = 2;

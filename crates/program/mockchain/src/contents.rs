@@ -67,7 +67,7 @@ pub(crate) struct SyncSignature {
     pub(crate) signature: SignatureBytes,
 }
 
-/// The aggregated payload attestations with the same data.
+/// One aggregate of payload attestations (Gloas): the combined signature of the payload committee members that voted for `data`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadVotes {
     pub(crate) data: PayloadAttestationData,

@@ -38,8 +38,8 @@ struct Inner {
     refused: Mutex<BTreeMap<String, Slot>>,
     /// The API routes on which a simulated transient fault has already been injected. Such a fault occurs only once per route.
     faulted_routes: Mutex<BTreeSet<String>>,
-    /// The latest slot whose block was requested before the slot began. Used to simulate beacon nodes that refuse to build a slot's block
-    /// after such an early request.
+    /// The latest slot whose block was requested too early, before the slot began. Used to simulate a beacon node that refuses such a
+    /// request, and then also refuses later requests for the same slot's block.
     spoiled: Mutex<Option<Slot>>,
     /// The time until which the beacon node is too busy to respond, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,

@@ -21,8 +21,10 @@ pub(crate) struct Support {
 }
 
 impl Finality {
-    /// Returns the checkpoints after the end of `current`'s epoch (`process_justification_and_finalization`). All validators have equal
-    /// weight.
+    /// Returns the justified and finalized checkpoints after an epoch has ended, like the spec's `process_justification_and_finalization`.
+    ///
+    /// `current` holds the number of target votes for the epoch that is ending, and `previous` those for the epoch before. All validators
+    /// have equal weight.
     pub(crate) fn end_epoch(mut self, previous: Support, current: Support, validators: u64) -> Finality {
         let epoch = current.checkpoint.epoch;
         if epoch <= Epoch(1) {

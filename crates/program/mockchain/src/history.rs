@@ -108,7 +108,8 @@ impl History {
     }
 }
 
-/// `is_slashable_attestation_data` of the consensus specification, in both directions.
+/// Checks whether two attestations by one validator are slashable: a double vote, or a surround vote in either direction. If so, returns a
+/// description of the `earlier` vote for the error message.
 fn contradiction(earlier: &Vote, later: &Vote) -> Option<String> {
     let (source, target) = (earlier.source, earlier.target);
     if target == later.target {

@@ -216,11 +216,13 @@ impl Chain {
         self.shared.state().verdict(self.now_ns())
     }
 
-    /// Brings the Gloas fork forward as far as possible, and returns its epoch. Running nodes still get time to detect the new schedule,
-    /// and then a whole epoch to publish proposer preferences. Never postpones the fork.
+    /// Moves the Gloas fork to the earliest epoch that running nodes can prepare for, and returns the fork's epoch. Never postpones the
+    /// fork.
     ///
-    /// From the new fork epoch on, every second slot is assigned to a validator deposited after genesis. In `phalanx rehearsal`, those are
-    /// the user's validators, so they soon get to propose a block from each of the mock MEV relays.
+    /// The nodes get six slots to detect the new schedule. They then get one whole epoch to publish their proposer preferences.
+    ///
+    /// If the fork is moved, every second block from the fork on is assigned to a validator that was deposited after genesis. In `phalanx
+    /// rehearsal`, those are the user's validators, so the user soon sees several Gloas proposals.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }
@@ -257,8 +259,10 @@ impl Chain {
         self.shared.state().schedule().is_active(validator, epoch)
     }
 
-    /// Returns the fee recipient for a validator's block in `slot`, if its client sent one in that epoch or the previous two. Since Gloas,
-    /// the fee recipient comes from the proposer preferences.
+    /// Returns the fee recipient that a validator's client has set for the block in `slot`, if any.
+    ///
+    /// Before Gloas, the client must have sent the address in the slot's epoch or the previous two. From Gloas on, the result is instead
+    /// the address in the proposer preferences for `slot`.
     pub fn prepared(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         self.shared.state().fee_recipient(validator, slot)
     }

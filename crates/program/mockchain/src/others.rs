@@ -38,7 +38,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Proposes the slot's block if a built-in validator is the proposer. A rejection is only recorded in the message log.
+/// Proposes the slot's block if its proposer is one of the validators that simulate the rest of the network.
+///
+/// If the mock chain rejects the block, the rejection appears in the chain's message log, and no error is returned.
 async fn propose(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     let proposer = shared.state().schedule().proposer(slot);
     if proposer.0 >= OTHERS {

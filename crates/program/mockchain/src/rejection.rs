@@ -78,13 +78,15 @@ pub enum Rejection {
     /// The chain's last validator cannot exit or be slashed, because the chain needs at least one.
     #[error("validator {0} is the last and has to stay")]
     LastValidator(ValidatorIndex),
-    /// The validator is not active, or not for long enough.
+    /// The validator is not active, or is too new to exit, request a withdrawal or be the source of a consolidation. Those operations
+    /// require `SHARD_COMMITTEE_PERIOD` epochs since activation, unless the validator has been active since genesis.
     #[error("validator {0} has not been active for long enough")]
     TooYoung(ValidatorIndex),
     /// The validator cannot exit while it has a pending partial withdrawal.
     #[error("validator {0} waits for a partial withdrawal")]
     WithdrawalWaits(ValidatorIndex),
-    /// A real chain would revert or ignore this transaction.
+    /// A real chain would revert or ignore this execution-layer transaction, which is meant as a deposit, a withdrawal request or a
+    /// consolidation request. The string says why.
     #[error("{0}")]
     Transaction(&'static str),
     /// A key's first deposit has an invalid signature.
@@ -112,7 +114,7 @@ pub enum Rejection {
     Slashable {
         /// The validator that would be slashed.
         validator: ValidatorIndex,
-        /// What the validator had signed before.
+        /// A description of the earlier, conflicting message, such as `vote for target epoch 7`.
         what: String,
     },
     /// The message is for a slot that has not begun.

@@ -22,8 +22,10 @@ pub struct Scenario {
     pub blobs: usize,
     /// The total size of the transactions in each payload, in KiB. At most 2048.
     pub payload_kib: usize,
-    /// `MAX_SEED_LOOKAHEAD`: an exit in a block of epoch `e`, or an activation at its end, takes effect in epoch `e + 1 + this`.
-    /// At least 1, since the duties of the next epoch are already fixed.
+    /// The spec's `MAX_SEED_LOOKAHEAD`, which delays exits and activations. An exit or activation that the chain processes in epoch `e`
+    /// takes effect in epoch `e + 1 + exit_lookahead_epochs`.
+    ///
+    /// Must be at least 1, because the next epoch's duties are already fixed.
     pub exit_lookahead_epochs: u64,
     /// Schedules a reorg that orphans the most recent blocks at a given slot. `None` schedules no reorg.
     pub reorg: Option<Reorg>,

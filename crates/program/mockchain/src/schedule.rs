@@ -22,7 +22,10 @@ pub(crate) struct Schedule {
     seed: [u8; 32],
     spec: Spec,
     validators: u64,
-    /// Validators with this validator index or a higher one are in at most one sync subcommittee, as nearly all are on a large network.
+    /// If set, each validator with this index or a higher one is assigned to at most one sync subcommittee. `None` sets no restriction.
+    ///
+    /// On a small test chain, a validator often sits in several subcommittees, which is rare on a large network. This setting lets a test
+    /// have both kinds of validator.
     one_subcommittee_from: Option<ValidatorIndex>,
     /// The activation epochs of the validators that came after genesis, once they are known.
     activations: BTreeMap<ValidatorIndex, Option<Epoch>>,
@@ -30,7 +33,8 @@ pub(crate) struct Schedule {
     exits: BTreeMap<ValidatorIndex, Epoch>,
     /// For each simulated reorg that changed the duty assignments, the first epoch whose duties were drawn again.
     reshuffles: Vec<Epoch>,
-    /// From this epoch on, every second block goes to a validator that came after genesis.
+    /// The epoch from which the proposer of every odd slot is drawn from the active validators that were deposited after genesis, if there
+    /// are any. With `None`, those validators get no preference.
     deposited_favoured_from: Option<Epoch>,
     /// If set, proposers and sync committees are drawn only from the validators with an index below this number.
     drawn: Option<u64>,
@@ -187,7 +191,10 @@ impl Schedule {
         self.exits.keys().copied()
     }
 
-    /// Sets the exit epoch of a validator. The duties of that epoch must not be known yet.
+    /// Sets a validator's exit epoch, unless it already has one.
+    ///
+    /// The exit changes the duty assignments from `epoch` on. So `epoch` must be late enough that no client can have fetched its duties
+    /// yet.
     pub(crate) fn leave(&mut self, validator: ValidatorIndex, epoch: Epoch) {
         self.exits.entry(validator).or_insert(epoch);
         self.forget_from(epoch);
@@ -232,8 +239,11 @@ impl Schedule {
         Committees::new(self.spec.preset, first_slot, self.spec.slots_per_epoch, order, self.validators)
     }
 
-    /// Draws a period's sync committee with replacement. This approximates the specification's sampling when balances are far below the
-    /// maximum.
+    /// Draws the sync committee of `period`. Each position is drawn independently and uniformly from its candidates, so a validator can get
+    /// several positions.
+    ///
+    /// The specification instead cycles through a shuffled list, and accepts each validator with a probability proportional to its balance.
+    /// With equal balances far below the maximum, most validators are skipped in each cycle, and the result is much the same.
     fn draw(&self, period: u64) -> SyncCommittee {
         let drawn_in = period.saturating_sub(1).saturating_mul(self.spec.epochs_per_sync_committee_period);
         let mut words = self.words(b"sync committee", period, 0);
@@ -286,7 +296,8 @@ impl Schedule {
     }
 }
 
-/// The validators that are active in an epoch. The set is never empty.
+/// The validators that are active in an epoch. `All(n)` stands for the indices `0..n`, and `Some` lists the indices. The set is never
+/// empty.
 enum Active {
     All(u64),
     Some(Vec<ValidatorIndex>),

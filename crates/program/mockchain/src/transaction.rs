@@ -67,7 +67,8 @@ impl Transaction {
     }
 }
 
-/// The fee in Wei of the request contract at this address. `None` if no such contract is there.
+/// Returns the fee in Wei for one withdrawal request (EIP-7002) or consolidation request (EIP-7251). Returns `None` if `contract` is not
+/// the system contract for either kind of request.
 pub(crate) fn request_fee_wei(contract: Address) -> Option<u64> {
     match contract.to_string().as_str() {
         WITHDRAWALS | CONSOLIDATIONS => Some(1),

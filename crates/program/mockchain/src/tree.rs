@@ -73,7 +73,8 @@ pub(crate) struct Tree {
     validators: u64,
     /// The net change in the number of active validators at the start of each epoch: activations minus exits.
     changes: BTreeMap<Epoch, i64>,
-    /// If set, no epoch after this one is justified.
+    /// The last epoch that the chain may justify. Setting this simulates a loss of finality, because votes for later epochs are ignored.
+    /// `None` sets no limit.
     last_justified: Option<Epoch>,
     genesis: Root,
     head: Root,
@@ -220,7 +221,8 @@ impl Tree {
         self.dependent_root_on(&self.head, epoch)
     }
 
-    /// Returns a duty's dependent root on the branch of `tip`: the root of the last block before `epoch`, or else the genesis root.
+    /// Returns a duty's dependent root: the root of the last block before `epoch` on the branch of `tip`. Returns the genesis root if
+    /// `epoch` is `None` or no such block is found.
     pub(crate) fn dependent_root_on(&self, tip: &Root, epoch: Option<Epoch>) -> Root {
         let last_slot = epoch.and_then(|epoch| self.first_slot(epoch).0.checked_sub(1));
         let block = last_slot.and_then(|slot| self.ancestor(tip, Slot(slot)));
@@ -233,7 +235,7 @@ impl Tree {
         shared.map_or(Slot(0), |block| block.header.slot)
     }
 
-    /// Blocks on the branch of `tip` from that epoch on, the latest first.
+    /// Iterates over the block `tip` and its ancestors, newest first. Stops before the first block that is older than epoch `from`.
     pub(crate) fn branch(&self, tip: &Root, from: Epoch) -> impl Iterator<Item = &Block> {
         let first_slot = self.first_slot(from);
         let parent = |block: &&Block| self.any_block(&block.header.parent_root);

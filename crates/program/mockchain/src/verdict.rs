@@ -117,7 +117,10 @@ impl Verdict {
         self.duties.missed == 0 && self.slashable == 0
     }
 
-    /// Counts one duty as performed or missed. `epoch` must be the latest tallied epoch or a later one.
+    /// Counts one duty as performed if `is_done`, and as missed otherwise. `duty` describes the duty in either case, but is stored only if
+    /// the duty was missed.
+    ///
+    /// `epoch` must not decrease from one call to the next, because an earlier epoch would get a second tally.
     pub(crate) fn count(&mut self, epoch: u64, duty: Miss, is_done: bool) {
         if self.epochs.back().is_none_or(|latest| latest.epoch != epoch) {
             self.epochs.push_back(EpochTally { epoch, duties: BTreeMap::new() });

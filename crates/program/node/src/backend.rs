@@ -29,11 +29,11 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// retries such a request immediately, and would otherwise flood the engine.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
-/// How long this node keeps resubmitting a validator client's `SignedBuilderRequestAuth` messages to its own duty engine. These messages
-/// authenticate a proposer to builders.
+/// How long the node keeps retrying when its duty engine rejects a validator client's `SignedBuilderRequestAuth` messages as too early.
+/// These messages authenticate a proposer to builders.
 ///
-/// The client may learn the next epoch's proposers before the duty engine does, and the engine rejects the messages until it has fetched
-/// those duties too. The node retries because the client might not.
+/// The client may fetch the next epoch's proposer duties before the engine does. The engine rejects the messages until it has those duties
+/// too. The client might never send the messages again, so the node retries on the client's behalf.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A validator client's request to the engine, with the channel for the response.
@@ -77,11 +77,12 @@ impl EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Gives the backend access to the beacon nodes through `chain`, which enables two features:
+    /// Gives the backend access to the node's view of the chain. With that access, the backend also does the following:
     ///
-    /// - Submitted proposer preferences are checked against the published ones and the cluster's gas limit.
-    /// - The duty engine chooses the head root that a validator client gets for sync committee messages. Partial signatures only combine if
-    ///   the nodes sign the same root.
+    /// - It rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal. It
+    ///   warns if their gas limit differs from the cluster's.
+    /// - It asks the duty engine which head root a validator client should sign in the current slot's sync committee messages. Partial
+    ///   signatures combine only if they are for the same root, so the engine tries to choose the same root as its peers.
     pub(crate) fn on_chain(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }

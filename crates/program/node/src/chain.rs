@@ -54,10 +54,15 @@ use crate::status::Status;
 pub(crate) struct ChainClient {
     pub(crate) config: Arc<ChainConfig>,
     pub(crate) state: Arc<ChainState>,
-    /// The time at which the duty expires, if this client was created with `until` to serve a single duty. Later responses are useless.
+    /// The time at which the duty that this client serves expires. Beacon node requests are retried until then, because a later response is
+    /// useless.
+    ///
+    /// The method `until` sets the deadline. `None` if the client is not tied to one duty.
     deadline: Option<Instant>,
-    /// Sends partial results to the duty engine before its request has completed. For example, the head's payload hash is sent while the
-    /// requested block is still being built.
+    /// If set, the head block's payload hash is sent to the duty engine on this channel as soon as the hash is known.
+    ///
+    /// From Gloas on, the engine must check which payload the consensus leader's block builds on. With the hash, the engine can do so
+    /// without waiting for this node's own block to be built.
     early_inputs: Option<mpsc::Sender<Input>>,
 }
 
@@ -103,7 +108,8 @@ pub(crate) struct ChainState {
     pub(crate) unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
     /// The validators whose fee recipient has changed from the one in the cluster lock.
     pub(crate) changed_fees: Mutex<BTreeMap<GroupKey, duty::ValidatorConfig>>,
-    /// The health of each beacon node, according to the status polls and the engine.
+    /// The health of each of this node's beacon nodes, such as whether it is synced, or lags behind the best head that any cluster node has
+    /// reported.
     endpoints: Mutex<endpoints::Findings>,
     /// The outcomes of the recent requests for duty data.
     fetches: Mutex<fetch_log::FetchLog>,
@@ -116,7 +122,8 @@ pub(crate) struct ChainState {
     pub(crate) doubts_shares: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
-    /// For each endpoint position, the latest head whose payload status the beacon node announced, and whether it has that payload.
+    /// The latest head block for which each beacon node has announced whether it has the execution payload (Gloas). The `bool` is true if
+    /// the beacon node has the payload. Keyed by the beacon node's index in the configured list.
     head_payloads: Mutex<BTreeMap<usize, (Root, bool)>>,
     /// How many reorganisations the beacon nodes have announced.
     reorganisations: AtomicU32,
@@ -127,8 +134,8 @@ pub(crate) struct ChainState {
     kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
-    /// The retry state for messages submitted to the beacon nodes. Each attempt goes to all beacon nodes, so they share this state instead
-    /// of having one each.
+    /// The pending requests and the retry budget for submitting messages to the beacon nodes. Each attempt goes to all beacon nodes at
+    /// once, so one `Retrier` covers all beacon nodes.
     submissions: https::retries::Retrier,
     /// The recent Gloas slots whose block this node requested although no proposer preferences (fee recipient and gas limit) had been
     /// published. Kept to help explain a missed block.
@@ -154,9 +161,10 @@ impl ChainClient {
         ChainClient { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Makes this client send the hash of the head block's execution payload to the duty engine, through `inputs`, as soon as the hash is
-    /// known (Gloas). The engine can then check the consensus leader's block against that payload without waiting for this node's own
-    /// block.
+    /// Makes this client send the head block's payload hash to the duty engine, through `inputs`, as soon as the hash is known (Gloas).
+    ///
+    /// The engine must check that the consensus leader's block builds on the right payload. It normally compares the leader's block with
+    /// this node's own block, which may be slow to build. With the hash, the engine can do the check sooner.
     pub(crate) fn reporting_to(self, inputs: mpsc::Sender<Input>) -> ChainClient {
         ChainClient { early_inputs: Some(inputs), ..self }
     }

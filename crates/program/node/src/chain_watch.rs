@@ -26,9 +26,11 @@ use crate::status::Status;
 /// How many consecutive polls must report the same new fork schedule, different from the one in use, before the node restarts to adopt it.
 const CONFIRMATIONS: u32 = 3;
 
-/// How long a starting node waits for the beacon nodes to report their finalized epoch, which shows which forks can no longer change. After
-/// this timeout the node starts anyway, and checks again in each epoch. The value equals the default time after which a beacon node request
-/// counts as overdue.
+/// How long a starting node waits for the beacon nodes to report their finalized epoch. The node uses that epoch to record which hard forks
+/// can no longer be rescheduled.
+///
+/// The record is also updated in each epoch, so after this timeout the node starts anyway. The value equals the default time after which a
+/// beacon node request counts as overdue.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
 
 /// The chain configuration that an endpoint reports.
@@ -38,8 +40,8 @@ type ReportedSpec = Result<Spec, EndpointFailure>;
 #[derive(Clone)]
 pub(crate) struct BeaconNodes {
     pub(crate) client: Client,
-    /// The number of main beacon nodes, which come first among the client's endpoints. Only they are trusted about the fork schedule. The
-    /// other endpoints are backups (fallbacks and spares).
+    /// The number of main beacon nodes, which come first among the client's endpoints. The remaining endpoints are backups. Only a main
+    /// beacon node can change the fork schedule that this node follows.
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
     /// The link to the keeper, the process that holds the key shares. The node asks the keeper to save the chain's constants and fork
@@ -56,8 +58,13 @@ pub(crate) enum NoChain {
 }
 
 impl BeaconNodes {
-    /// Makes one attempt to determine the chain configuration from the beacon nodes. On success, `self.client` uses that configuration from
-    /// then on.
+    /// Makes one attempt to get the chain's constants and fork schedule from the beacon nodes. On success, `self.client` uses that
+    /// configuration from then on.
+    ///
+    /// `known` is the built-in or stored configuration, if there is one. A beacon node must match its constants and finalized forks, but
+    /// may update its later forks.
+    ///
+    /// Fails if no beacon node reports a usable configuration.
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
         // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
         // all have had their time, as in `watch`, or by the first main one if nothing is known.
@@ -131,16 +138,11 @@ impl BeaconNodes {
         })
     }
 
-    /// Marks a fork as *settled* (no longer able to be rescheduled) once all main beacon nodes report its activation epoch as finalized.
-    /// Main beacon nodes are those that are not fallbacks. Returns the highest finalized epoch that they report.
+    /// Makes the fork schedule permanent up to the epoch that all main (non-backup) beacon nodes have finalized. Returns the highest
+    /// finalized epoch that one of them reported.
     ///
-    /// No fork is marked in either of these cases:
-    ///
-    /// - A main beacon node is unreachable, and so might have a different fork schedule.
-    /// - The main beacon nodes disagree about a fork that is not settled yet. The node stops querying the dissenting one, so its finalized
-    ///   epoch is unknown.
-    ///
-    /// A beacon node that contradicts the chain's constants or already settled forks is ignored.
+    /// Nothing is made permanent if a main beacon node is unreachable or its finalized epoch is unknown, because that beacon node might
+    /// have a different schedule. But a beacon node is ignored if it contradicts the chain's constants or a fork that is already permanent.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         if reported[..self.main].iter().any(Result::is_err) {
             return None;
@@ -232,11 +234,11 @@ impl BeaconNodes {
         }
     }
 
-    /// Returns the beacon nodes whose fork schedule differs from this node's, or `None` if there are none. Logs a warning if they or their
-    /// differences have changed since the previous call.
+    /// Returns the beacon nodes whose fork schedule differs from this node's, or `None` if there are none. Logs a warning whenever the
+    /// differences change.
     ///
-    /// `dissent` keeps each beacon node's last reported difference between calls, so that it does not count as agreeing just because it is
-    /// unreachable.
+    /// `dissent` holds each beacon node's last reported difference, and the caller keeps it between calls. A beacon node that becomes
+    /// unreachable thus stays in the result.
     fn find_dissent(
         &self,
         chain: &KnownChain,
@@ -278,9 +280,13 @@ impl BeaconNodes {
     }
 }
 
-/// Chooses the chain configuration to follow. Starts from `known`, the built-in or stored configuration, or else from the first main
-/// (non-fallback) beacon node that responded. The main beacon nodes may update its fork schedule. Returns `None` if no beacon node has
-/// reported a usable configuration.
+/// Chooses the chain configuration for the node to start with.
+///
+/// The main (non-backup) beacon nodes decide, by the rules of `KnownChain::choose`. They may change the unfinalized forks of `known`, the
+/// built-in or stored configuration. Without `known`, the first main beacon node that responded supplies that baseline.
+///
+/// If no main beacon node has a usable configuration, the baseline is returned, provided that some beacon node agrees with it. A backup is
+/// enough for that. Otherwise the result is `None`.
 ///
 /// `names` lists the main beacon nodes. `reported` has each beacon node's configuration if it responded, with the main ones first.
 fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec>]) -> Option<KnownChain> {

@@ -179,8 +179,8 @@ struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
-    /// The IDs of the operators' requests for signed voluntary exits that `record_exits` has already handled, so that later calls skip
-    /// them. That method records on disk who may hold the signed exits, and so could exit the validators.
+    /// The IDs of the exit requests that `record_exits` has already recorded on disk, so that later calls skip them. Each record says who
+    /// may hold the signed voluntary exits from one request.
     recorded: BTreeSet<Id>,
     /// The IDs of the exit requests for which `record_exits` has failed to write to disk. The write is retried, and this set ensures that
     /// the failure is logged only once per request.
@@ -321,9 +321,10 @@ impl Changes<'_> {
         self.store(message)
     }
 
-    /// Puts a cluster change into effect after enough operators have approved it and sent their partial signatures. A builder list has no
-    /// signatures to combine, so it applies at once. For exits or validator registrations, this starts combining the operators' partial
-    /// signatures on them.
+    /// Carries out the cluster change `id`, which enough operators have approved.
+    ///
+    /// A change to the cluster's list of block builders takes effect at once. Exits and validator registrations need a validator's
+    /// signature. For those, this starts combining the partial signatures that the operators have sent.
     fn apply_change(&mut self, id: Id) -> Result<(), store::Error> {
         let Some(entry) = self.stored.pool.entry(id) else { return Ok(()) };
         // A list of builders has no signatures to combine, so it takes effect at once.
@@ -350,8 +351,11 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Polls this node's key ceremony, if there is one, and starts or resumes it if needed. Records the result with the suggested cluster
-    /// change that the ceremony carries out.
+    /// Drives the key ceremony for an approved cluster change, and does nothing if no change needs one. Starts or resumes the ceremony's
+    /// task as necessary.
+    ///
+    /// When the ceremony ends, this updates the change's stored state. The ceremony may have produced a new cluster lock, removed this
+    /// node's operator, or failed.
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
         // `id` names the suggested change that the ceremony carries out.
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
@@ -364,8 +368,10 @@ impl Changes<'_> {
         }
     }
 
-    /// Signs and stores a message for the peers, saying that the change `id` has given this node its new cluster lock. Does nothing if the
-    /// key ceremony has not produced that lock yet, or if the message already exists.
+    /// Signs and stores a report that the key ceremony for change `id` has given this node a new cluster lock. The node need not have
+    /// switched to that lock yet. This method does not send the report; peers receive it later with the other stored messages.
+    ///
+    /// Does nothing if there is no new lock yet, or if the report already exists.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let pool = &self.stored.pool;
         let Some(entry) = pool.entry(id) else { return Ok(()) };
@@ -378,11 +384,12 @@ impl Changes<'_> {
         self.store(report)
     }
 
-    /// Marks the cluster change `id`, which removes this node's operator, as done after its key ceremony.
+    /// Marks the cluster change `id` as done on a node whose operator that change removes. Call this after the change's key ceremony.
     ///
-    /// Also signs a report that the change has happened. A node that missed the change needs such reports from several operators as proof,
-    /// and too few operators may remain to provide them. No report is signed if `last_epoch`, the last epoch in which the old key shares
-    /// may sign, is unknown.
+    /// Also signs a report that the change has happened. A node that missed the change accepts it only with such reports from several
+    /// operators. The remaining operators may be too few, so the leaving operator adds a report too.
+    ///
+    /// The report states `last_epoch`, the last epoch in which the old key shares may sign. If that epoch is unknown, no report is signed.
     fn finish_as_leaving_operator(
         &mut self,
         id: Id,

@@ -32,11 +32,13 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) fee_recipient: Address,
-    /// The validator's gas limit. `None` unless these settings are those of a proposer preferences message (Gloas).
+    /// The validator's gas limit, if the settings come from a proposer preferences message (Gloas). `None` for a proposer preparation or a
+    /// builder registration, where only the fee recipient is compared.
     pub(crate) gas_limit: Option<u64>,
 }
 
-/// A validator's settings as sent by the validator client, paired with the cluster's settings at that moment.
+/// The fee recipient and gas limit that the validator client sent for one validator, and the values that the cluster wanted at that moment.
+/// A difference is reported to the operator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Comparison {
     pub(crate) key: GroupKey,
@@ -73,8 +75,10 @@ pub(crate) struct ClientEvidence {
 }
 
 impl ClientEvidence {
-    /// Records the fee recipients that the validator client sent in one request of the kind `source`. Each entry of `settings` pairs what
-    /// was sent for a validator with what the cluster expects. `settings` is `None` if the request could not be parsed.
+    /// Records whether the fee recipients in one request from the validator client match the cluster's. `source` says whether the request
+    /// was a proposer preparation or a builder registration.
+    ///
+    /// `settings` has the sent and the expected fee recipient of each validator. It is `None` if the request could not be parsed.
     pub(crate) fn note_settings(&mut self, source: Source, settings: Option<Vec<Comparison>>, now: Slot) {
         let Some(settings) = settings else {
             self.unreadable.insert(source, now);
@@ -110,14 +114,14 @@ impl ClientEvidence {
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Checks what the validator client sent for the block proposals before slot `now`, and then forgets them. Returns the latest checked
-    /// proposal's slot and its problems, which can be:
+    /// Checks what the validator client sent for each block proposal before slot `now`, then forgets those proposals. Returns the slot and
+    /// problems of only the latest proposal that could be checked.
     ///
-    /// - proposer preferences that differ from the cluster's settings;
-    /// - missing preferences, or no signed bid request for one of `builders`.
+    /// The proposer preferences must match the cluster's settings. If `had_to_send` returns true for a proposal, it is also a problem if
+    /// the preferences or a bid request for one of `builders` are missing.
     ///
-    /// Missing messages count only if `had_to_send` returns true for the proposal. It returns false if, for example, the client may have
-    /// sent them before this node restarted. If it returns false and no preferences arrived, the proposal is not checked at all.
+    /// `had_to_send` should return false if the client may not be to blame, for example because this node has restarted. A proposal without
+    /// preferences is then skipped.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,

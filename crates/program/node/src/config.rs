@@ -26,8 +26,10 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes to use when the main ones fail. They are not trusted for the chain's constants and fork schedule.
     pub fallback_beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes whose providers limit the request rate. Fallback nodes are queried in every slot, but these spares only while no other
-    /// beacon node is healthy. They still receive all submissions. They are not trusted for the chain's constants and fork schedule.
+    /// Beacon nodes of last resort, for providers that limit the request rate. The node queries a spare only while too few of its main and
+    /// fallback beacon nodes are healthy. Submissions always go to the spares too.
+    ///
+    /// Like fallbacks, spares are not trusted for the chain's constants and fork schedule.
     pub spare_beacon_node_endpoints: Vec<Url>,
     /// How many of this node's beacon nodes must agree on an attestation's source and target before it accepts them. The number is not
     /// lowered when some beacon nodes are down. `None` sets no minimum.
@@ -92,15 +94,16 @@ pub struct Config {
     pub builder_min_bid: u64,
     /// The block graffiti: either one value for all validators, or a comma-separated list with one per validator in lock order.
     pub graffiti: Option<String>,
-    /// The keymanager API of the validator client or remote signer. The node uses it to import any of its keystores that the client or
-    /// signer lacks. Before the cluster switches to new key shares, it also imports their keystores.
+    /// The keymanager API of the validator client or remote signer. The node uploads to this API any of the node's keystores that are
+    /// missing there. Before the cluster switches to new key shares, the node also uploads the new keystores.
     pub switch_keymanager: Option<SwitchKeyManager>,
     /// An execution node, used to check what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
     /// How many minutes of duty traces to keep for `phalanx replay`. A trace records every event that the node's duty logic processes. 0
     /// disables recording.
     pub record_minutes: u64,
-    /// Limits the beacon node requests that no duty needs, such as those for rewards and for checking that messages were included on chain.
+    /// Which beacon node requests to send besides those that duties need, for example to fetch rewards. The choices are none, only those
+    /// that need no historical beacon state, or all.
     pub optional_requests: OptionalRequests,
     /// The nickname that this node's peers see.
     pub nickname: String,
@@ -113,9 +116,11 @@ pub struct Config {
     /// database, so a missing one is then expected and the node may create it. Ignored if Phalanx has already run here, because its
     /// database should then exist.
     pub is_after_charon: bool,
-    /// Whether the operator has confirmed that the slashing protection database (ledger) is up to date, and not an older copy. The node may
-    /// then sign without first asking its peers what they have seen it sign. Ignored if the database may be missing signatures because it
-    /// was restored from a backup, or created after migrating from Charon.
+    /// Whether to skip the startup check that asks the peers if the slashing protection database (ledger) is an outdated copy. The operator
+    /// sets this with `--trust-ledger`, to confirm that the database is up to date.
+    ///
+    /// Ignored if the data directory records that the database came from `phalanx restore`, or was created in a migration from Charon. Such
+    /// a database may be missing signatures, so the check still runs.
     pub trusts_ledger: bool,
     /// Whether to run the network code in a sandboxed process, where the system supports it.
     pub confines: bool,
@@ -136,8 +141,8 @@ pub struct Config {
     pub ignored_settings: Vec<String>,
 }
 
-/// Controls the beacon node requests that no duty needs. They fetch rewards, estimate waiting times in queues such as the deposit queue,
-/// and check that published messages were included on chain.
+/// Which optional requests the node may send to its beacon nodes. A request is optional if no duty needs it. Examples are requests for
+/// rewards, for the waiting time in the deposit queue, and for whether a published message was included on chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalRequests {
     /// Send only the beacon node requests that duties need. Skip optional ones, such as for rewards and inclusion checks.
@@ -145,10 +150,9 @@ pub enum OptionalRequests {
     /// Send optional requests, such as for rewards, unless they need a historical beacon state. Pause them for a while after a slow
     /// response.
     Recent,
-    /// Send all beacon node requests that duties do not need, such as for rewards, even if they require a historical beacon state.
+    /// Also send those optional requests (ones that no duty needs) that require a historical beacon state, such as for old rewards.
     ///
-    /// These requests still pause for some epochs after a slow response, but only if a request from slot N is answered after slot N + 1 has
-    /// ended.
+    /// To protect duties, optional requests pause for 2 to 64 epochs if a request from slot N is answered only after slot N + 1.
     All,
 }
 
@@ -190,9 +194,12 @@ impl Config {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }
 
-    /// Returns each beacon node's role: main, fallback (always queried, but its checkpoints count only when the main ones fail) or spare
-    /// (rate-limited, used as a last resort). Also returns the operator's conditions for accepting an attestation's source and target: how
-    /// many beacon nodes must agree, and whether two different client implementations must agree.
+    /// Returns the rules by which this node chooses an attestation's source and target from its beacon nodes' responses:
+    ///
+    /// - The role of each beacon node: main, fallback or spare. Fallbacks and spares normally have a say only if no main beacon node is
+    ///   usable.
+    /// - How many beacon nodes must agree.
+    /// - Whether two different client implementations must agree.
     pub fn beacon_rules(&self) -> BeaconRules {
         let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
         BeaconRules {

@@ -17,14 +17,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
     changes: Arc<AtomicU64>,
-    /// How many directory changes had been counted when this clone last told its task to reread the files, and when that was. `None` before
-    /// the first call to `should_read`.
+    /// The value of the `changes` counter, and the time, when `should_read` last returned true. `None` before the first call.
     seen: Option<(u64, Instant)>,
     fallback: Duration,
 }
 
 impl DirectoryWatch {
-    /// Starts watching the directories, until the last clone is dropped. They need not exist yet.
+    /// Starts a thread that watches `directories`, which need not exist yet. The thread ends when the returned watch and all its clones are
+    /// dropped.
+    ///
+    /// The watch cannot detect a file that is edited in place. So `should_read` also returns true once per `fallback` interval.
     pub(crate) fn start(directories: Vec<PathBuf>, fallback: Duration) -> DirectoryWatch {
         let changes = Arc::default();
         let counter = Arc::downgrade(&changes);

@@ -46,9 +46,10 @@ struct Unfinished {
     tries: usize,
     /// The earliest slot in which to retry fetching the epoch's rewards from a beacon node.
     not_before: Slot,
-    /// True if part of this epoch's rewards was stored before the node restarted. Newly fetched rewards then overwrite the stored ones only
-    /// if none of the epoch's rewards is missing from them. A partial result could lack rewards that were stored earlier and that the
-    /// beacon nodes no longer serve.
+    /// True if some of this epoch's rewards were already stored when the node started. The stored rewards are then overwritten only with a
+    /// complete result.
+    ///
+    /// The beacon nodes may no longer serve some of the stored rewards, so overwriting them with a partial result could lose data.
     is_inherited: bool,
 }
 
@@ -216,8 +217,10 @@ impl Collector {
             .collect()
     }
 
-    /// Returns the newest finished epoch that is due for a collection attempt. Newest comes first because beacon nodes drop old states
-    /// first.
+    /// Returns the next epoch whose rewards should be fetched, or `None` if no finished epoch is due.
+    ///
+    /// The newest epoch goes first. Beacon nodes drop old states first, so the newest epoch's data is the most likely to be still
+    /// available.
     fn wanted(&self, slot: Slot) -> Option<Epoch> {
         let now = self.chain.config.spec.epoch_of(slot).0;
         let epochs = (self.progress.first?.0.max(now.saturating_sub(CATCH_UP_EPOCHS))..now).rev();
@@ -290,11 +293,11 @@ impl Collector {
         Ok(true)
     }
 
-    /// Reports that an epoch's rewards could not be fetched in full. `unreported` is the error, or `None` if a response merely omitted some
-    /// validators.
+    /// Logs at DEBUG that an epoch's rewards could not be fetched in full. `unreported` is the error, or `None` if a response merely
+    /// omitted some validators.
     ///
-    /// If `is_notable`, also keeps an explanation for the operator and logs it at INFO. Of consecutive incomplete epochs, only the first is
-    /// logged at INFO.
+    /// `is_notable` means that this was the last attempt, and that no later epoch has been fetched in full. The operator then also gets a
+    /// note in the earnings summary, and a log line at INFO. If several epochs in a row are incomplete, only the first is logged at INFO.
     fn explain(&mut self, epoch: Epoch, unreported: Option<Unreported>, is_notable: bool) {
         let error = unreported.map_or("the response is missing some validators".to_owned(), |unreported| {
             unreported.to_string()

@@ -59,8 +59,8 @@ pub enum Error {
     MustBeConfined {
         /// Why the sandbox is unavailable.
         why: String,
-        /// True if `--require-confinement` is set. False if the sandbox is required only because the node has used it on an earlier start,
-        /// and so must not fall back to running without it.
+        /// Whether the requirement comes from the flag `--require-confinement`. If false, the node must use the sandbox because it did so
+        /// on an earlier start.
         is_required: bool,
     },
     /// The node's sandboxed process exited without reporting a result.
@@ -119,7 +119,8 @@ impl Explain for Error {
     }
 }
 
-/// Implemented manually because `#[from]` would make the `Failure` the error's source, when it is the error itself.
+/// Written by hand because `#[from]` would also return the `Failure` from `source()`. `Error::Reported` already displays the failure's
+/// message, so the error chain would have that message twice.
 impl From<Failure> for Error {
     fn from(failure: Failure) -> Error {
         Error::Reported(failure)

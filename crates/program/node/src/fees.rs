@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | this one | accepts changes from the operator's file and from peers, and passes them to the duty engine and all peers |
+//! | this one | accepts changes from `--overrides-file` and from peers, and passes them to the duty engine and all peers |
 //! | `state` | tracks which fee recipients are valid |
 //! | `beacon_nodes` | regularly sends fee recipients and builder registrations to the beacon nodes |
 //! | `proposer_preferences` | chooses, checks and publishes proposer preferences (Gloas) |
@@ -39,7 +39,8 @@ const FILE_CHECK: Duration = Duration::from_secs(2);
 /// The timeout for sending registrations to a peer. The peer gets them again when it connects.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The capacity of each peer's message queue, enough for the registrations of 100,000 validators.
+/// How many incoming messages with builder registrations can be queued per peer. A message carries up to 1,000 registrations, so the queue
+/// is large enough for 100,000 validators.
 const WAITING: usize = 128;
 
 /// An event that makes this node exchange builder registrations with a peer, so that both use the same fee recipients and gas limits.

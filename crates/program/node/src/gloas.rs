@@ -28,8 +28,8 @@ use crate::chain::pace::Pace;
 /// How many epochs to wait before querying a beacon node again, after it has passed a check that it is ready for the Gloas fork.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// How many epochs to wait before checking a component, such as a remote signer, again after it has passed a check that it is ready for the
-/// Gloas fork. Checks that query a beacon node use `BEACON_NODE_EPOCHS` instead.
+/// How many epochs to wait before repeating a Gloas readiness test that has passed, such as the test of a remote signer. Tests that query a
+/// beacon node use `BEACON_NODE_EPOCHS` instead.
 const OTHER_EPOCHS: u64 = 2;
 
 /// Keeps testing whether the beacon nodes, the validator client, the builders and the execution client are ready for the Gloas fork. Never
@@ -100,8 +100,10 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
     );
 }
 
-/// Records in the node's status whether the remote signer signed or rejected the Gloas messages of actual duties. A signer may accept the
-/// node's test requests and still reject these messages. Never returns.
+/// Once per slot, records in the node's status whether the remote signer has signed or rejected the Gloas messages that duties needed.
+/// Never returns.
+///
+/// The node also tests the signer for Gloas support with dummy requests. But a signer can pass that test and still reject real messages.
 async fn note_real_responses(chain: &ChainClient, signer: &RemoteSigner) {
     loop {
         let slot = chain.quiet_moment().await;

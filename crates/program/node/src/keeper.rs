@@ -63,11 +63,9 @@ pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// Signals that the node has read its files and bound its ports. `run` waits for this signal, and then calls the `prepared` callback
-    /// that it was given.
+    /// A one-time signal that the node has read its files and bound its ports. The keeper sends the signal by cancelling this token.
     ///
-    /// The token is only used as a one-time signal, so cancelling it aborts nothing. It is not cancelled if another process has the
-    /// slashing protection database open, because startup is then about to fail.
+    /// No signal is sent if another process has the slashing protection database open, because startup is then about to fail.
     pub(crate) prepared: CancellationToken,
     /// The exit reason that the sandboxed node process has reported: stopped, restart needed, or failed.
     pub(crate) ended: OnceLock<Ended>,
@@ -224,10 +222,10 @@ impl Keeper {
         }
     }
 
-    /// Signals that the node has read its files and bound its ports. The code that started the node is then notified through the `prepared`
-    /// callback that it supplied.
+    /// Tells `run` that the node has read its files and bound its ports. `run` then calls the `prepared` callback that its caller passed
+    /// in.
     ///
-    /// Sends no signal if another process has locked the slashing protection database, because startup is then about to fail.
+    /// Does nothing if another process has locked the slashing protection database, because startup is then about to fail.
     fn signal_prepared(&self) {
         let has_opened_ledger = self.opened.get().is_some();
         let is_used_by_other =
@@ -262,8 +260,10 @@ impl Keeper {
         }
     }
 
-    /// Loads the cluster lock and the identity key, unless the node passes them as `preloaded`. Then reads the keystores. Fails on a second
-    /// call.
+    /// Reads the files that the keeper (the process that holds the key shares) needs at startup: the cluster lock, the identity key and the
+    /// keystores. The keystores are decrypted later. Fails on a second call.
+    ///
+    /// `preloaded` has the lock and the identity key if the caller has already read them.
     fn prepare(&self, preloaded: Option<(Arc<Lock>, NodeKey)>) -> Result<(), Error> {
         let Config { data, private_key_file, .. } = &self.config;
         let (lock, key) = match preloaded {
@@ -479,11 +479,11 @@ impl Keeper {
     }
 }
 
-/// Checks that the slashing protection database exists or may be created, then reads the keystores. Returns `None` if no keystore directory
-/// is configured.
+/// Checks that the node has a slashing protection database, or a signing history from which to create one. Then reads the keystores, or
+/// returns `None` if no keystore directory is configured.
 ///
-/// Charon keeps no such database, so the first start after migrating from Charon writes a marker file that allows creating an empty one.
-/// `is_trial` means that the caller only tests whether the node could start, so no marker is written.
+/// Charon keeps no signing history. So on the first start after a migration from Charon (`begins_after_charon`), this function writes an
+/// empty history and a marker of the migration. If `is_trial` is set, that start is only a dry run, and skips both the write and the check.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],

@@ -9,12 +9,15 @@
 //! ```
 //!
 //! `Runtime` is the event loop. It feeds inputs to the `Engine`, the `duty` crate's pure state machine, and executes the engine's outputs
-//! with the components on the right. The *keeper* is the process that holds the key shares and the slashing ledger. `KeyTable` verifies and
-//! combines partial signatures. `Monitor` supplies the node's state to the monitoring endpoint and the dashboard.
+//! with the components on the right. `KeyTable` verifies and combines partial signatures. `Monitor` supplies the node's state to the
+//! monitoring endpoint and the dashboard.
+//!
+//! A node normally has two processes. The *keeper* holds the key shares and the slashing ledger. Its sandboxed child runs the rest.
 //!
 //! **Never here:** rules about what is signed, when and why, which belong to the engine and the ledger. This crate connects the components,
-//! and passes inputs and outputs between them. Its only choice, in `chain_watch.rs`, is which beacon nodes' fork schedules `eth` checks.
-//! File formats (`store`), what operators are shown (`telemetry`) and work that needs no running node (`setup`) do not belong here either.
+//! and passes inputs and outputs between them. The one exception is `chain_watch.rs`, which decides which beacon nodes may change the fork
+//! schedule. File formats (`store`), what operators are shown (`telemetry`) and work that needs no running node (`setup`) do not belong
+//! here either.
 //!
 //! **Read next:** `run.rs` for the two processes, `start/node.rs` for a node's components, then `runtime.rs`.
 

@@ -57,8 +57,10 @@ pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     }
 }
 
-/// Returns free heap pages to the system. Beacon blocks arrive from the network in small buffers, which leave free pages between long-lived
-/// allocations once they are dropped.
+/// Returns free heap pages to the operating system.
+///
+/// Beacon blocks arrive from the network in many small buffers. Freeing those buffers leaves unused pages between long-lived allocations.
+/// By itself, glibc shrinks the heap only from its end, so it would keep those pages.
 fn return_free_pages() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it takes the allocator's own locks, and touches only memory that is free.

@@ -112,7 +112,8 @@ impl OpenFiles {
         self.part(16, 256)
     }
 
-    /// Returns the maximum number of incoming P2P connections that may be in their handshake, at most `wanted`.
+    /// Returns how many incoming P2P connections may be in their handshake at the same time. This is `wanted`, capped at an eighth of the
+    /// process's open file limit.
     pub(crate) fn handshakes(self, wanted: u32) -> u32 {
         self.part(8, wanted as usize) as u32
     }

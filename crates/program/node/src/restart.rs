@@ -1,12 +1,12 @@
-//! Lets the node request its own restart when something that it read at startup has changed:
+//! Lets the node request its own restart when one of these has changed since startup:
 //!
 //! - the chain's fork schedule;
 //! - the system time;
 //! - the cluster lock, which lists the cluster's operators and validators;
 //! - whether the node may run in the sandbox that isolates it from the key shares.
 //!
-//! Every signature depends on these, so restarting is the safe response. The new process asks its peers for the highest epochs and slots
-//! that they have seen it sign. It does not vote in consensus instances that were already running.
+//! Restarting is the safe way to apply such a change, because the usual startup precautions then apply. The node asks its peers what it
+//! signed before the restart, and does not vote in consensus instances that were already running.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};

@@ -90,10 +90,13 @@ async fn run_node(
     }
 }
 
-/// Runs the node in a child process that has already entered the sandbox. Reports the exit reason to the parent process (the keeper).
+/// Runs the node in a child process that has already entered the sandbox.
+///
+/// When the node stops, the reason is sent over `socket` to the parent process (the keeper). So an error in the node itself goes to the
+/// parent, and is not returned.
 ///
 /// # Errors
-/// The socket from [`Child::confine`](crate::Child::confine) failed.
+/// `socket`, which comes from [`Child::confine`](crate::Child::confine), cannot be set up, or the reason cannot be sent over it.
 #[inline(never)]
 pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {

@@ -92,8 +92,10 @@ pub(crate) struct Runtime {
     /// The response channel for each pending validator client request.
     waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
-    /// The peer's query that the duty engine is currently handling, with the channel for the response. A peer asks for the highest epochs
-    /// and slots in its own signatures, as seen by this node, to detect whether its slashing protection database was rolled back.
+    /// The peer's query that the duty engine is currently handling, with the channel for the response.
+    ///
+    /// The peer asks, "What are the highest epochs and slots that you have seen me sign?" The peer uses the response to detect a rollback
+    /// of its own slashing protection database.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
     /// When the runtime was created.
@@ -272,7 +274,10 @@ impl Runtime {
         }
     }
 
-    /// Persists a set of partial signatures across restarts, if it contains selection proofs.
+    /// Saves `set` to disk if it is a set of partial selection proofs, and ignores any other set.
+    ///
+    /// A peer sends its selection proofs only once per epoch. Without the saved proofs, a restarted node might not learn which validators
+    /// are aggregators until the next epoch.
     fn store_selections(&self, from: qbft::PeerIndex, set: &PartialSet) {
         let Components { selections, host, spec, clock, .. } = &self.parts;
         selections.store(from, set, host.codec(), spec, spec.epoch_of(spec.slot_at_ns(clock.now().0)));

@@ -52,8 +52,9 @@ impl OwnSigning {
     /// Starts the built-in validator client for all validators that have a key share in `shares` or `remote_signers`. Does not wait for
     /// keystore decryption to finish.
     ///
-    /// On the first start after the key shares were replaced, `new_shares_begin` is the slot in which the new ones take effect. All of the
-    /// cluster's nodes restart during that slot, so the client performs its duties even if it has already begun.
+    /// The client normally skips the slot that is in progress. But when the key shares are replaced, all of the cluster's nodes restart
+    /// together, and would all miss the new shares' first slot. So on that start, `new_shares_begin` names the slot, and the client
+    /// performs the slot's duties even if it starts late.
     pub(crate) fn start(
         backend: EngineBackend,
         chain: ChainClient,
@@ -236,11 +237,11 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The built-in validator client's read-only view of the slashing protection database. The client may sign only blocks and attestations
-/// that the duty engine has already approved and recorded there.
+/// The built-in validator client's read-only view of the slashing protection database. The duty engine records a block or attestation in
+/// the database once the cluster has agreed on it. The client may sign only those recorded messages.
 ///
-/// The client's own requests record nothing. Otherwise, if a lagging beacon node assigned a validator to the wrong slot, the recorded
-/// attestation would stop the validator from attesting in the correct slot.
+/// The client must not record messages itself. A lagging beacon node could tell the client to attest in the wrong slot. If that attestation
+/// were recorded, the database would refuse the validator's attestation in the correct slot.
 #[derive(Debug)]
 struct ClientPermits {
     ledger: CustodyHandle,

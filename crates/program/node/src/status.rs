@@ -68,8 +68,10 @@ impl Status {
         log_new_gaps(gaps, &previous);
     }
 
-    /// Records whether `component` handled Gloas work for an actual duty, as opposed to a test request. `gaps` lists the problems with its
-    /// Gloas support, and is empty if it succeeded. Logs any new problems.
+    /// Records whether `component`, such as a remote signer, succeeded at a task that Gloas introduces, such as signing a new message type.
+    /// Call this for real duties, not for test requests.
+    ///
+    /// `gaps` lists the problems found, and is empty on success. New problems are logged.
     pub(crate) fn note_gloas_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
         log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
         let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };

@@ -6,9 +6,10 @@
 //!   phalanx replay ◄── a new engine gets the same inputs in the same order ◄──┘
 //! ```
 //!
-//! The recorder never delays a duty: an input that exceeds its source's quota is dropped and counted. No input contains a secret.
+//! The recorder never delays a duty. Each peer, and the node itself, may queue only a limited number of bytes for the writer. An input
+//! beyond that limit is dropped and counted. No input contains a secret.
 //!
-//! **Never here:** anything that a duty waits for.
+//! **Never here:** code that a duty has to wait for does not belong in this crate.
 //!
 //! **Read next:** [`Recorder`], then [`replay`].
 
@@ -32,6 +33,8 @@ mod writer;
 pub use lines::Lines;
 pub use writer::{Recorder, RecorderConfig};
 
-/// The version of the recording format that is written, which comes first in every file. Format 2 can still be read. It has the same lines,
-/// uncompressed, and the whole cluster lock in its header.
+/// The format version of new recordings. Each file states its version at the start of its header.
+///
+/// Format 2 can still be read. It differs from format 3 in two ways: the file is not compressed, and the header contains the whole cluster
+/// lock.
 pub const FORMAT: u32 = 3;

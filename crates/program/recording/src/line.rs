@@ -372,8 +372,10 @@ pub(super) enum Recorded {
     Permit(Duty, Vec<GroupKey>),
 }
 
-/// Decodes the recorded full version of the blinded block in `value`, which is a proposal for the cluster's consensus. `ssz` is the full
-/// block's encoding without its blobs and blob proofs, and `blob_bytes` is the size of those omitted parts.
+/// Decodes a recorded full block from `ssz`. `value` is the consensus value with the same block in blinded form, and supplies the fork and
+/// preset.
+///
+/// A recording omits the blobs and blob proofs. In the result, `blob_bytes` zero bytes take their place.
 fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
         return Err("a block is attached to a value that is not a block".to_owned());

@@ -11,10 +11,11 @@ use duty::Time;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of bytes from one peer, or from the node itself, that may be queued for writing to the duty trace (the file that
-/// `phalanx replay` reads).
+/// How many bytes of inputs from one peer, or from the node itself, may wait to be written to the recording that `phalanx replay` reads.
+/// Further inputs are not recorded.
 ///
-/// A peer's rate limit also allows a burst of this many bytes, which is enough for three messages with the largest blocks.
+/// Recording a peer's messages is also rate limited, with this value as the burst size. It is enough for three messages that each carry one
+/// of the largest beacon blocks.
 pub(super) const WAITING_BYTES: usize = 32 << 20;
 
 /// The sustained rate limit for writing one peer's messages to the duty trace, in bytes per slot. It keeps one peer from flooding the

@@ -163,8 +163,10 @@ struct Actor {
     engine: Engine,
     codec: Codec,
     spec: Arc<Spec>,
-    /// For each duty, the duty engine's latest request to the slashing protection database for permission to sign. Kept to recreate the
-    /// recorded response.
+    /// For each duty, the duty engine's latest request to the slashing protection database for permission to sign.
+    ///
+    /// The recording stores only which validators were permitted, but the engine needs a real `Permit`. The replay gets one by passing this
+    /// request to an in-memory database.
     requests: BTreeMap<Duty, Request>,
     /// The latest periodic status message (heartbeat) from each connected peer, formatted for display.
     statuses: BTreeMap<PeerIndex, String>,

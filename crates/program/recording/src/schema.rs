@@ -27,15 +27,19 @@ pub(super) struct Header {
     pub(super) takes_builders: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) min_bid_gwei: u64,
-    /// Whether the duty engine may sign without first having its peers confirm that the slashing protection database is up to date. Also
-    /// true if this file was started after the engine had begun its work, as after a file rotation. The check is then assumed to have
-    /// passed.
+    /// Whether a replay of this recording skips the startup check in which the peers confirm that the slashing protection database is up to
+    /// date.
+    ///
+    /// True if the recorded node skipped the check. Also true if the recording file begins in the middle of a run, as after a file
+    /// rotation. The replay then assumes that the check has passed, even if it was still pending.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
-    /// The total length in epochs of the doppelganger check, if it had not finished when this duty trace file was started. Otherwise zero.
+    /// The configured length of the doppelganger check, in epochs. Zero if the node ran no such check, or had begun signing before this
+    /// recording file began.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) doppelganger_epochs: u64,
-    /// Whether the doppelganger check runs because the node was restored from a backup.
+    /// True if the node was restored from a backup. Replay needs this to reproduce a running doppelganger check, which follows stricter
+    /// rules after a restore.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
     /// The newest consensus protocol that the node supports: Charon's, or Phalanx's own (`Fast`). Recordings from releases that had only
@@ -50,8 +54,8 @@ pub(super) struct Header {
     pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
-    /// The ID of the first background job, such as a signature verification, that the duty engine starts in this file. Recorded results
-    /// refer to their jobs by ID.
+    /// The ID that the duty engine was going to give its next background job, such as a signature verification, when this recording file
+    /// began. A replay numbers its jobs from this ID, so that they match the IDs in the recorded results.
     pub(super) next_job: u64,
     pub(super) genesis: Genesis,
     pub(super) spec: BTreeMap<String, String>,
@@ -153,7 +157,8 @@ pub(crate) struct Bytes(#[serde(with = "const_hex")] pub(crate) Vec<u8>);
 /// The recorded form of a duty: its slot, and the numeric code of its kind.
 pub(super) type DutyName = (Slot, u8);
 
-/// A validator's public key, its fee recipient, and its previous fee recipients with their last epochs.
+/// A validator's public key, its fee recipient, and its previous fee recipients. Each previous recipient comes with the last epoch in which
+/// a block may still pay it.
 pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
 
 /// The recorded form of one event that was fed to the duty engine, such as a timer tick, a peer's message or a beacon node's response.
@@ -243,11 +248,11 @@ pub(crate) enum Line {
         /// True if the beacon node knows `block`, and that block was proposed in the slot of this line's `duty`.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would orphan. These are the verified blocks
-        /// after `block` and before the duty's slot. Otherwise 0.
+        /// How many blocks a proposed block would orphan. When `duty` is a block proposal, `block` is the proposed block's parent. The
+        /// count is then the number of blocks that the beacon node has verified after `block` and before the duty's slot. For other duties
+        /// it is 0.
         ///
-        /// The count is capped at 2, because validation treats all higher counts the same. See [`duty::BlockPosition`] for this field and
-        /// `checkpoint`.
+        /// The count is capped at 2, because validation treats all higher counts the same.
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -261,13 +266,14 @@ pub(crate) enum Line {
     },
     /// A consensus message in Charon's encoding, which embeds all the proposed values, such as blocks, that the message refers to.
     Consensus(Bytes),
-    /// A consensus message, such as a QBFT prepare, in Phalanx's own wire format. `values` holds the proposed values, such as blocks, that
-    /// were attached to it.
+    /// A recorded consensus message that Charon's encoding cannot represent, stored in Phalanx's own wire format instead. `values` holds
+    /// the proposed values, such as blocks, that were attached to the message.
     ///
-    /// Used only for messages that Charon's encoding cannot represent:
+    /// There are two such cases:
     ///
     /// - The message refers to a value without attaching it.
-    /// - Its block is a full block from which a Phalanx node has removed the payload. This differs from a builder's blinded block.
+    /// - An attached block is in Phalanx's own form for a locally built block without its payload. An ordinary blinded block from a builder
+    ///   does not need this variant.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -303,10 +309,13 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
-        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. It is half the measurement's round trip time. The
-        /// next field, `wall_ahead_ns`, is the offset of the local system time from the monotonic clock.
+        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. The margin is half the measurement's round trip
+        /// time.
         ///
-        /// Both default to 0 in older recordings, where `ahead_ns` was adjusted for the margin before it was recorded.
+        /// The next field, `wall_ahead_ns`, is how far this machine's system time was ahead of the node's own monotonic clock at the
+        /// measurement.
+        ///
+        /// Older recordings lack both fields, which then default to 0. In those recordings, `ahead_ns` already allows for the margin.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -362,7 +371,8 @@ fn is_false(flag: &bool) -> bool {
     !flag
 }
 
-/// A recorded watermark: the source and target epochs of an attestation, and the slot of a block.
+/// The recorded form of a validator's watermark: its highest signed source and target epochs, and its highest signed block slot. The first
+/// part is `None` if no attestation is known, and the second if no block is known.
 pub(super) type Mark = (Option<(Epoch, Epoch)>, Option<Slot>);
 
 /// The validators that the slashing protection database permitted to sign. It refused the others in the request.

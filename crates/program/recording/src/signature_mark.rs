@@ -23,11 +23,11 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     SignatureBytes(bytes)
 }
 
-/// Replaces the signatures in the local validator client's attestations and sync committee messages with 8-byte hashes (marks). This saves
-/// space in the files recorded for `phalanx replay`, because signatures do not compress.
+/// Replaces the signatures in the local validator client's attestations and sync committee messages with 8-byte hashes. This saves space in
+/// the files recorded for `phalanx replay`, because signatures do not compress.
 ///
-/// Selection proofs and RANDAO reveals stay whole. A later aggregate or block may embed one of them, and the embedded signature must still
-/// match the one that was recorded earlier.
+/// Selection proofs and RANDAO reveals stay whole. Such a signature can appear again inside an aggregate or block, where it is recorded in
+/// full, and the two copies must still be equal during replay.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

@@ -48,9 +48,11 @@ const WINDOW_LOG: u32 = 22;
 
 /// The size in bytes from which a recorded line counts as large, as when it holds a block with blobs or many transactions.
 ///
-/// zstd's memory use grows with the data written to the current frame, up to its window size. A few large lines reach that maximum, whereas
-/// a small cluster's usual lines take hours. So the writer frees the memory by starting a new frame, once a slot has passed since the last
-/// large line.
+/// zstd's memory use grows with the data in the current frame, up to the window size. A small cluster's usual lines take hours to fill the
+/// window, but a few large lines fill it at once. So the writer starts a new frame after large lines, to free the memory.
+///
+/// The writer first waits until a slot after the last large line. Until then peers may send copies of the same block, which compress well
+/// within one frame.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -72,7 +74,8 @@ pub struct RecorderConfig {
     pub trusts_ledger: bool,
     /// The length of the engine's doppelganger check in epochs, or zero for none.
     pub doppelganger_epochs: u64,
-    /// Whether the doppelganger check follows a restore from a backup.
+    /// True if the node runs its doppelganger check because it was restored from a backup. The recorder only copies this to each file's
+    /// header, so that a replay can configure the engine the same way.
     pub is_restored: bool,
     /// The duty engine's consensus rules. The recording stores only the two configurable ones: whether the node supports Phalanx's own
     /// consensus protocol besides Charon's, and whether its validator client needs unblinded blocks.
@@ -103,8 +106,8 @@ enum Message {
         at: Time,
         next_job: u64,
         input: InputCopy,
-        /// The semaphore permits for this input's size in bytes. They count against the queue limit of its source, such as a peer, until
-        /// the input is written.
+        /// The space that this input takes up in the writer's queue, as one semaphore permit per byte. Each peer, and the node itself, has
+        /// a limited number of permits. The writer releases the permits once it has written the input.
         waiting: OwnedSemaphorePermit,
     },
     /// Flush the compressor's buffer, so that everything recorded so far reaches the current recording file.
@@ -277,7 +280,10 @@ impl Writer {
         self.file.take().map_or(Ok(()), |file| file.output.finish().map(drop))
     }
 
-    /// Starts a new recording file. On failure the file is removed, because it would otherwise displace an older, complete one.
+    /// Starts a new recording file, and deletes all but the newest `FILES` files.
+    ///
+    /// If writing the new file fails, the new file is removed. Otherwise it would count towards `FILES`, and a later rotation would delete
+    /// a complete recording in its place.
     fn begin(&mut self, at: Time, next_job: u64) -> io::Result<Open> {
         fs::create_dir_all(&self.directory)?;
         let path = self.directory.join(format!("{:020}.jsonl.zst", at.0.max(0)));

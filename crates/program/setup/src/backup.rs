@@ -4,8 +4,11 @@
 //!   a node's files and ledger ──collect──► Backup ──seal──► file ──open──► Backup ──restore──► a new directory
 //! ```
 //!
-//! The archive stores each file under its standard name in a node's directory, wherever the settings had put it. From the ledger, it stores
-//! only the watermarks and any promised handover. docs/operate/restore.md lists the contents.
+//! The archive stores each file under its standard name in a node's directory, wherever the settings had put it. docs/operate/restore.md
+//! lists the contents.
+//!
+//! The slashing protection database (ledger) is not copied whole. A backup has only each validator's highest signed slot and epochs, and
+//! the key shares' expiry epoch if one is set.
 
 mod archive;
 mod collect;

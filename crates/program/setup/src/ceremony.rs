@@ -1,15 +1,16 @@
 //! Runs this node's side of a key ceremony, for a new cluster or for a change to a running one.
 //!
-//! Each `Event` from the peers arrives through `net::ceremony::Host`. `JournaledCeremony` passes it to `custody::KeyCeremony`, whose
-//! outputs go to three places:
+//! The ceremony itself is a state machine, `custody::KeyCeremony`. This module feeds it the peers' messages, and carries out its outputs:
 //!
-//! - Messages for the peers go back to the `Host`.
-//! - `Output::Store` writes the new node's files, with `directory::write_node`.
-//! - `Output::PromiseHandover` goes through `LedgerControl` to the slashing ledger, which records the last epoch of the old key shares.
+//! - It sends messages to the peers.
+//! - It writes the node's new files.
+//! - If key shares are replaced, it records the old shares' last epoch in the slashing protection database.
 //!
-//! The ceremony acts on an input only after the journal has it on disk. A node that is killed resumes where it left off and sends the same
-//! messages again. Each node signs the cluster lock after its shares are on disk, so a fully signed lock proves that every operator has its
-//! shares. At worst, a node that missed the end needs a copy of the lock from another operator ([`Options::finished_lock`]).
+//! The ceremony acts on an input only after the input is on disk, in a journal. A node that is killed resumes where it left off and sends
+//! the same messages again.
+//!
+//! Each node signs the cluster lock after its shares are on disk, so a fully signed lock proves that every operator has its shares. At
+//! worst, a node that missed the end needs a copy of the lock from another operator ([`Options::finished_lock`]).
 
 mod call_off;
 mod event_loop;
@@ -54,11 +55,11 @@ const LINGER: Duration = Duration::from_secs(10);
 /// How long a node waits for other operators at each step of cluster setup or of a ceremony.
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// The minimum number of epochs between signing the new cluster lock and the expiry of the old key shares, when a running cluster replaces
-/// its shares. If less time remains, the key ceremony aborts.
+/// The minimum notice, in epochs, before the old key shares stop signing when a running cluster replaces its shares. If less time remains
+/// when this node is about to sign the new cluster lock, the key ceremony aborts.
 ///
-/// Operators need that time to move the new keystores to their signers, or to keep the old shares by removing the expiry from their
-/// slashing protection databases.
+/// The ceremony records the old shares' last epoch in each node's slashing protection database. Before that epoch ends, the operators need
+/// time to move the new keystores to their signers. If they abandon the change instead, they need time to remove that record.
 pub const SPARE_EPOCHS: u64 = 2;
 
 /// This node's configuration for a ceremony.
@@ -112,9 +113,10 @@ pub struct InSubprotocol {
     /// The named channel that carries the key ceremony's messages, multiplexed over the cluster's existing connections. Its name comes from
     /// [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
-    /// Cancelling this token aborts the key ceremony. The current key shares then stay valid: the expiry that the ceremony set for them is
-    /// removed from the slashing protection database. Cancelling has no effect once this node has signed the cluster lock that the ceremony
-    /// creates.
+    /// Cancel this token to abort the key ceremony and keep the current key shares. A resharing schedules the current shares to expire so
+    /// that the new ones can take over, and aborting removes that expiry.
+    ///
+    /// Cancelling has no effect once this node has signed the new cluster lock.
     pub call_off: CancellationToken,
 }
 
@@ -124,8 +126,11 @@ pub fn subprotocol_name(suggestion: reconfiguration::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
 
-/// Derives the network from the chain's genesis, so that all operators get the same one without setting flags when they change an existing
-/// cluster. For an unknown chain, `chain_id` and `capella_fork_version` get dummy values, because such a change does not use them.
+/// Returns the network configuration for the chain with this genesis: a known network such as mainnet, or else a custom one.
+///
+/// This is for key ceremonies that change an existing cluster. All operators derive the same configuration from the genesis, so they need
+/// not specify the network. A custom network gets dummy values for `chain_id` and `capella_fork_version`, which those ceremonies do not
+/// use.
 pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -> cluster::Network {
     cluster::Network::from_fork_version(genesis_fork_version).unwrap_or(cluster::Network {
         name: "custom".into(),
@@ -158,14 +163,15 @@ pub enum Progress {
         /// The reason, as given by the peer or determined by this node.
         why: String,
     },
-    /// This node was stopped after it stored its key shares. Operators that have not received its final message may still need it to be
-    /// online to finish the key ceremony.
+    /// Reported at shutdown if this node is stopped after storing its key shares, but before the key ceremony's last stage. Other operators
+    /// may not have received this node's final message. They would then need this node to come back online.
     LeftEarly,
-    /// The files that this key ceremony writes may lack the cluster's latest fee recipient changes, so earlier fee recipients could apply
-    /// again. The text gives the cause and the fix.
+    /// The node's new data directory may be missing a recent fee recipient change, for example because a peer did not respond when asked
+    /// for its changes. A node that runs from that directory could then use an outdated fee recipient. The text gives the cause and the
+    /// fix.
     FeesInDoubt(String),
-    /// A peer has aborted the key ceremony, but this node continues. It has already signed the new cluster lock, so another operator may
-    /// have all signatures and consider the ceremony successful.
+    /// A peer has given up on the key ceremony after this node signed the new cluster lock. This node does not abort in response, because
+    /// another operator may have all the signatures and consider the ceremony successful.
     GaveUp {
         /// Whether this node already has the new cluster lock with every operator's signature.
         is_finished: bool,
@@ -289,10 +295,11 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
 /// Fails if the slashing protection database cannot be reached, or if an earlier cluster change has already set the current key shares to
 /// expire. Without this early check, the key ceremony would find out only after all operators have connected.
 ///
-/// A resharing skips the check in two cases:
+/// The check is skipped for a resharing in either of these cases:
 ///
-/// - It does not set the old shares to expire, because an operator might run Charon.
-/// - It is resuming after an interruption, so an existing expiry may be its own.
+/// - Some operator might run Charon. Such a resharing sets no expiry in the database, and the operators stop all nodes for the switch
+///   instead.
+/// - The ceremony is resuming after an interruption, so it may have set the expiry itself.
 async fn require_ledger(options: &Options) -> Result<(), Error> {
     let Some(ledger) = &options.ledger else { return Ok(()) };
     let plan = &options.plan;

@@ -35,8 +35,11 @@ pub enum Error {
         /// The peers at fault, and the cause.
         why: String,
     },
-    /// The key ceremony failed on this node, but other operators may already have completed it and stored their new key shares. If so, this
-    /// node must finish with their cluster lock (`--finished-lock-file`) instead of starting over.
+    /// The key ceremony failed on this node after this node had signed the new cluster lock, so other operators may have completed the
+    /// ceremony.
+    ///
+    /// If they have, the operator must not start over. This node's new key shares are already in its journal, and it lacks only the fully
+    /// signed lock. The operator completes the ceremony by passing another operator's copy with `--finished-lock-file`.
     CeremonyUnsettled {
         /// A message that says why the ceremony failed, and which peers are at fault.
         why: String,

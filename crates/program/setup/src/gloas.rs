@@ -40,7 +40,10 @@ pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
     Some(Gap::SignerUntested(name.to_string(), response))
 }
 
-/// Tests whether the beacon node at `position` has scheduled Gloas for the same epoch as `spec`, and serves the Gloas routes.
+/// Tests whether the beacon node at `position` is ready for Gloas. It must schedule the fork for the same epoch as `spec`, and serve the
+/// Gloas routes.
+///
+/// Returns the problem found. Returns `None` if the test passes, or if `spec` does not schedule Gloas.
 pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> Option<Gap> {
     let epoch = first_epoch(spec)?;
     let name = client.endpoints().swap_remove(position);
@@ -127,8 +130,10 @@ impl BuilderKeys {
         registered.map_or(without_response, BuilderKeys::Registered)
     }
 
-    /// Returns the problem to show the operator if one of `builder`'s configured public keys does not belong to a builder that is
-    /// registered on chain and has not exited, or if the lookup failed. Returns `None` before Gloas, and if all keys are registered.
+    /// Checks that each of `builder`'s configured public keys belongs to a builder on chain that has not exited. Returns the problem to
+    /// show the operator if a key fails this check, or if the keys could not be looked up.
+    ///
+    /// Before Gloas there is nothing to check, so the result is `None`.
     pub fn gap(&self, builder: &Builder) -> Option<Gap> {
         if builder.keys.is_empty() {
             return None;
@@ -156,11 +161,13 @@ pub async fn query_builder(address: &Url) -> Result<(), String> {
     web::get(&url, STATUS_BYTES).await.map(drop)
 }
 
-/// Tests whether the execution client at `address` can be used to verify builder payments. A Gloas bid can promise a payment inside the
-/// execution payload, which the protocol does not enforce.
+/// Tests whether the execution client at `address` can be used to verify builder payments. The client must serve `eth_getBalance`, and on a
+/// public network it must report the right chain ID. Returns the problem found, or `None` if the test passes. A missing `address` is a
+/// problem too.
 ///
-/// Returns `None` if the test passes. Also returns `None`, without testing, if Gloas is not scheduled or the cluster ignores such promises
-/// from every builder in `list`.
+/// A Gloas bid can promise a payment inside the execution payload. The protocol does not enforce that promise, so the node checks the
+/// payment itself. The test is skipped, and returns `None`, if Gloas is not scheduled or the cluster trusts no such promise from any
+/// builder in `list`.
 pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, spec: &Spec) -> Option<Gap> {
     if first_epoch(spec).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0) {
         return None;

@@ -60,7 +60,7 @@ pub struct Connection {
     pub later_mapping: Option<tokio::sync::watch::Receiver<net::Mapping>>,
     /// The P2P relays through which nodes can connect.
     pub relays: Vec<RelaySource>,
-    /// The operator's chosen nickname. May be empty.
+    /// The nickname that this node's operator has chosen, to show to the other operators. May be empty.
     pub nickname: String,
 }
 
@@ -135,7 +135,7 @@ fn failed(why: impl Into<Explanation>) -> Error {
     Error::Joining { why: why.into() }
 }
 
-/// Builds the cluster definition from the parameters and the records of all nodes.
+/// Builds the cluster definition from the cluster's settings, `params`, and the ENR of each node in `members`.
 fn definition(params: &ClusterParams, members: &[Member]) -> Result<Definition, Error> {
     let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
     let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;

@@ -259,8 +259,9 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
 /// Returns a warning for each way in which a change of the cluster's operators exposes the validators' full private keys:
 ///
 /// - The signing threshold drops to 1, so a single key share is the full key.
-/// - Departing operators hold enough old key shares to meet the old threshold. If the threshold rises from 1, this applies to all previous
-///   operators.
+/// - The departing operators hold enough old key shares to meet the old threshold.
+/// - The threshold rises from 1. Each old share is a full key, so every previous operator may still have the keys, including those who
+///   stay.
 pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     let old = before.nodes().unwrap_or_default();
     let new = after.nodes().unwrap_or_default();

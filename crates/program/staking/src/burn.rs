@@ -14,16 +14,16 @@ use eth::{Address, Version};
 
 use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONTRACT};
 
-/// Whether an address receives a validator's withdrawals or its block fees.
+/// The role of an address that is checked for being a burn address: withdrawal address or fee recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Money {
-    /// Marks an address as a withdrawal address, which receives the validator's stake.
+    /// The address being checked is a withdrawal address, so it receives the validator's stake.
     Stake,
     /// The address receives block fees, so it is a fee recipient.
     Fees,
 }
 
-/// The error for an address that would lose real funds. It contains the reason.
+/// The error for a withdrawal address or fee recipient on mainnet from which funds could never be recovered. It contains the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct Burned(pub String);
@@ -52,8 +52,8 @@ pub fn check(
     }
 }
 
-/// Returns a warning for each withdrawal address or fee recipient from which funds could never be recovered, withdrawal addresses first. It
-/// only warns, even on mainnet, where this module's `check` function returns an error.
+/// Returns a warning for each withdrawal address or fee recipient from which funds could never be recovered, withdrawal addresses first. To
+/// reject such addresses on mainnet, use `check` instead.
 pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Address)>) -> Vec<String> {
     let warning = |(money, address)| {
         let (role, lost) = match money {
@@ -137,8 +137,10 @@ fn misplaced_vault(chain: Version, money: Money, address: Address) -> Option<Str
     })
 }
 
-/// Describes why `address` burns funds, if it does. Each pattern fixes at least eleven bytes, so nobody can have brute-forced a matching
-/// key.
+/// If funds sent to `address` would be lost, returns a description of the address, such as "the deposit contract, which never pays out".
+///
+/// Some burn addresses are recognised by a prefix, such as 16 zero bytes. Each prefix is at least eleven bytes long, so nobody can have
+/// found a key for such an address by brute force.
 fn what_burns(address: Address) -> Option<&'static str> {
     match address.0 {
         _ if address == DEPOSIT_CONTRACT => Some("the deposit contract, which never pays out"),

@@ -48,7 +48,8 @@ impl ClusterView {
         })
     }
 
-    /// Returns the operator index of the node that was queried.
+    /// Returns the operator index of the node whose `/status.json` this view was built from. Returns `None` if the status does not list
+    /// that node.
     pub fn position(&self) -> Option<usize> {
         self.peers.iter().position(|peer| peer.is_me)
     }

@@ -18,15 +18,20 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The maximum number of slots in `dismissed-failures.json`, where `phalanx status --dismiss` lists the slots whose failures should no
-/// longer be reported. Older slots can be dropped, because the node copies each dismissal to its own file, `attempts.json`.
+/// The maximum number of slots in `dismissed-failures.json`, through which `phalanx status --dismiss` tells the node to stop reporting the
+/// failures in a slot.
+///
+/// The oldest slots are dropped first. A dismissal that the node has already read is not lost, because the node saves it in
+/// `attempts.json`.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
-/// Reads the stored outcome of the latest attempt by each beacon node, signer, peer or other dependency at each kind of work, such as
-/// building a block. Skips entries that only another release can parse.
+/// Reads `attempts.json`. Each entry is the latest result of one component at one task, such as whether a certain beacon node could build a
+/// block.
+///
+/// Skips entries that do not parse as `T`, because another release may have written them.
 ///
 /// # Errors
 /// The file exists, but cannot be read or is not a JSON list.

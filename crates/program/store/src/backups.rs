@@ -2,7 +2,7 @@
 //!
 //! - the hash of the cluster lock in the latest backup,
 //! - whether the node was restored,
-//! - whether the operator has confirmed the restored key shares.
+//! - whether the operator has confirmed that the cluster has not reshared its keys since the restored backup was taken.
 
 use eth::Root;
 use reconfiguration::BackupNeed;

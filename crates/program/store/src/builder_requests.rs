@@ -1,7 +1,9 @@
-//! Stores the signed authorizations with which the cluster's proposers request bids from builders (Gloas).
+//! Stores the signed authorisations with which the cluster's proposers request bids from builders (Gloas), in `builder-requests.json`.
 //!
-//! The nodes sign them in advance, and never for a slot that has started. Without the file, the first block after a restart or a cluster
-//! change would get no bids from the listed builders. The signatures are the validators' own, so they stay valid with new key shares.
+//! The nodes sign an authorisation only before its slot starts. A node that restarts just before a proposal may thus be too late to get a
+//! lost authorisation signed again. Without this file, that block would get no bids from the builders that the cluster queries directly.
+//!
+//! The stored signatures are complete, not partial, so they stay valid when the key shares change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -46,8 +48,10 @@ impl BuilderRequestStore {
         store
     }
 
-    /// Returns the signed authorisation to request a bid for `slot` from one builder. `data` is the builder's host name, unless that
-    /// builder requires the proposer to sign other bytes.
+    /// Returns the stored authorisation to request a bid for `slot` from one builder.
+    ///
+    /// `data` selects the builder. It is the `data` field of the signed authorisation, and is normally the builder's host name. A builder
+    /// may require other bytes in that field instead.
     pub fn get(&self, slot: Slot, data: &[u8]) -> Option<SignedBuilderRequestAuth> {
         self.0.requests.lock().get(&(slot, data.to_vec())).cloned()
     }

@@ -51,12 +51,14 @@ impl ChainFile {
         &self.path
     }
 
-    /// Returns the constants and forks of the chain with this genesis fork version. There are two sources: the built-in table of public
-    /// networks, and `chain.json`. Returns `None` if neither has the chain.
+    /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
+    /// or from `chain.json`. Returns `None` if neither has the chain.
     ///
-    /// If both have it but their genesis validators roots differ, an operator wrote `chain.json` for a test chain, so the file is used
-    /// unchanged. If the roots are equal, the file may only add later forks to the built-in schedule. A file that contradicts that schedule
-    /// is ignored.
+    /// If both have the chain:
+    ///
+    /// - A file with a different genesis validators root is assumed to describe a test chain, and is used unchanged.
+    /// - Any other file is used only if it has the built-in constants and agrees on the forks that are known to be final. Such a file can
+    ///   add forks that this release does not know.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or belongs to another network.
@@ -122,9 +124,11 @@ impl ChainFile {
     /// Stores the chain's constants at the node's start. Call this after checking that the slashing protection database belongs to the same
     /// network, and before anything is signed.
     ///
+    /// If the constants are built into Phalanx or the file already exists, a failed write is harmless. The function then logs a warning and
+    /// returns `Ok`.
+    ///
     /// # Errors
-    /// The file cannot be written. This is only logged as a warning if the network's constants are built into Phalanx, or if the file
-    /// already exists.
+    /// The file is missing and cannot be written, and the constants are not built in.
     pub fn write_at_start(&self, chain: &KnownChain) -> Result<(), Error> {
         let is_built_in = built_in(chain.spec.genesis.genesis_fork_version).is_some();
         let Err(error) = self.write(chain) else { return Ok(()) };

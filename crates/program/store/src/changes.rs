@@ -36,13 +36,14 @@ pub struct StoredPool {
     /// that message to [`StoredPool::store`].
     pub pool: SuggestionPool,
     directory: PathBuf,
-    /// The names of the files whose content the pool has accepted or permanently rejected. These files are not read again.
+    /// The names of the files in `directory` that need not be read again, because their content was accepted or permanently rejected. A
+    /// typical file holds one signed message about a suggested cluster change, such as an approval.
     handled_files: BTreeSet<String>,
-    /// The suggested cluster changes for which this operator's decline file exists but is corrupt. Intact declines are tracked in `pool`
-    /// instead.
+    /// The suggested cluster changes that this operator has declined, but whose decline file is corrupt. The IDs come from the file names.
+    /// Intact declines are in `pool`.
     ///
-    /// The file name identifies the change and the operator, so the change still counts as declined. The node cannot count on getting an
-    /// intact copy from its peers.
+    /// Ignoring a corrupt decline would make an earlier approval by this operator count again, and there is no guarantee that a peer will
+    /// resend the decline.
     declined: BTreeSet<Id>,
 }
 
@@ -132,11 +133,13 @@ impl StoredPool {
         read_result
     }
 
-    /// Treats a suggested cluster change as declined if the file with this operator's signed decline is corrupt. Any earlier approval by
-    /// this operator is then ignored. The node cannot count on getting an intact copy of the file from its peers.
+    /// Keeps a suggested cluster change declined even though the file with this operator's signed decline is corrupt.
     ///
-    /// `name` is the file's name, which identifies the change and the operator. `content` is its signed message, if readable. Does nothing
-    /// for an intact file, or for any other kind of file.
+    /// An operator can approve a change and later decline it. If the decline were lost, the approval would count again, and the node cannot
+    /// rely on its peers to resend the decline. So the file's name, which identifies the change and the operator, is enough to cancel the
+    /// approval.
+    ///
+    /// `content` is the signed message in the file `name`, if readable. Does nothing for an intact file, or for any other kind of file.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
@@ -326,8 +329,8 @@ impl StoredPool {
         }
     }
 
-    /// Whether the suggested cluster change `id` was permanently rejected when it was loaded from disk. Its file is then not read again,
-    /// and the change never appears in `self.pool`.
+    /// Returns true if this node has read the file of the suggested cluster change `id`, and discarded it as damaged or invalid. The file
+    /// is not read again, and the change is not in `self.pool`.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.

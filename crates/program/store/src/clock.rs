@@ -11,7 +11,7 @@ use duty::Time;
 /// The most that one correction may move this clock. The limit keeps slot timing steady when the wall clock jumps.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
 
-/// A warning is logged once the node's clock and wall time differ by this many nanoseconds.
+/// A warning is logged once `Clock`, the node's monotonic clock, differs from the system time by this many nanoseconds.
 pub const WARN_DRIFT_NS: i64 = 100_000_000;
 
 /// Waits for the next multiple of `period` on a schedule that the whole process shares, so that periodic tasks wake it up together.

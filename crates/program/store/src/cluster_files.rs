@@ -56,10 +56,11 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The marker file to write once the cluster lock is fully verified, so that later starts can skip the verification. It must not be
-    /// written until `registrations` has verified the lock's builder registrations, which `load` does not check.
+    /// The marker file that lets later starts skip the verification of the cluster lock. `None` if the marker already exists, or if
+    /// verification is skipped.
     ///
-    /// `None` if the marker already exists, or if verification is skipped.
+    /// `Membership::load` verifies everything except the lock's builder registrations. So do not write the marker until
+    /// `Membership::registrations` has verified those too.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 
@@ -118,13 +119,13 @@ impl Membership {
     }
 }
 
-/// Verifies the next lock before the node restarts with it. Runs the same checks as a starting node, but on one thread. `path` is the
-/// lock's file.
+/// Verifies `next`, the cluster lock that a cluster change has produced, before the node restarts with it. Runs the same checks as a
+/// starting node, but on one thread. `path` is the lock's file.
 ///
 /// On success, writes a marker file into `directory`, so that the restart can skip these checks.
 ///
 /// # Errors
-/// A starting node would refuse the lock, or the key cannot be read.
+/// A starting node would refuse the lock, or the node's identity key cannot be read.
 pub(crate) fn verify_ahead(
     config: &MembershipConfig,
     next: &Lock,
@@ -197,10 +198,13 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     configured.collect()
 }
 
-/// Verifies the lock and returns the validators' keys. With `--no-verify`, only decodes the keys.
+/// Verifies the cluster lock's hashes, threshold, key shares and signatures, and returns the validators' public keys. With `--no-verify`,
+/// only decodes the keys.
 ///
-/// The builder registrations are not verified here. [`Membership::registrations`] verifies them later, in the background. The wallets'
-/// signatures are skipped too if the caller has already verified them.
+/// Two checks are left out:
+///
+/// - The builder registrations. [`Membership::registrations`] verifies them later, in the background.
+/// - The signatures by the operators' and the creator's Ethereum wallets, if `config.wallets_verified` is set.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "Skipping cluster lock verification (--no-verify)");

@@ -51,10 +51,11 @@ fn files_at(path: PathBuf) -> Vec<PathBuf> {
     paths.filter(|file| file.extension() == Some("json".as_ref())).collect()
 }
 
-/// Whether the file at `path` can be read and parsed.
+/// Whether the file at `path` can be read and parsed. `shape` selects the expected format:
 ///
-/// `shape` describes the data directory entry that is being checked. With `Shape::File`, any JSON is accepted. With `Shape::Directory`,
-/// `path` is a file inside that entry and must hold a signed exit, because only directories of exits are checked.
+/// - `Shape::File`: any JSON.
+/// - `Shape::Directory`: a signed voluntary exit. This shape means that the file was found in a subdirectory of the data directory, and the
+///   only subdirectories that get checked hold exits.
 fn is_intact(path: &Path, shape: Shape) -> bool {
     let Ok(bytes) = cluster_files::read("the file", path, "", MAX_BYTES) else { return false };
     match shape {

@@ -49,7 +49,8 @@ pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptio
 pub struct NodeFiles<'a> {
     /// The cluster lock.
     pub lock: &'a Lock,
-    /// The number of new validators, which need deposits. They are the last validators in the lock.
+    /// How many validators were created along with this lock, and so still need deposits. They are the last validators in the lock. For
+    /// example, all validators of a new cluster count, but none after a resharing.
     pub new_validators: usize,
     /// The network of the cluster.
     pub network: &'a Network,
@@ -78,14 +79,16 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// A name for the `true` in `Ok(true)`, which the closure passed to `publish` returns once it has written all files. `publish` then moves
-/// the temporary (draft) directory into place. `false` would abort instead.
+/// The value with which a callback tells `publish` that all files are written, so the temporary (draft) directory can be moved into place.
+/// `false` would abort the write.
 const DRAFT_IS_COMPLETE: bool = true;
 
-/// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
+/// Writes one node's directory in a single atomic step: the files for `node`, such as its cluster lock and keystores, and the extra files
+/// in `more`. The same rules apply as for [`write_node`]: `directory` must be missing or empty, and two processes must not write it at
+/// once.
 ///
 /// # Errors
-/// See [`write_node`].
+/// The directory is not empty or cannot be created, or the files cannot be written.
 pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]) -> Result<(), Error> {
     publish(directory, Leftover::Replace, |draft| {
         fill_node(draft, node)?;
@@ -314,8 +317,8 @@ fn write_and_rename(
     fs::rename(draft, path).map_err(|cause| write_error(path, cause))
 }
 
-/// Maps the name of a temporary file of [`replace_file`] to the name of its target: `.NAME.draft-PID` gives `NAME`. Returns `None` for any
-/// other name.
+/// Returns `NAME` if `draft` has the form `.NAME.draft-PID`, and otherwise `None`. [`replace_file`] uses that form for the temporary file
+/// that will replace `NAME`.
 pub fn drafted(draft: &str) -> Option<&str> {
     let (name, process) = draft.strip_prefix('.')?.rsplit_once(".draft-")?;
     let is_process_id = process.bytes().all(|byte| byte.is_ascii_digit());

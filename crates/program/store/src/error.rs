@@ -94,14 +94,15 @@ pub enum Error {
         /// The validator whose history is unknown.
         key: cluster::GroupKey,
     },
-    /// A signing history must be imported, but its file cannot be renamed. The rename is what marks a file as imported.
+    /// A signing history file was not imported, because it cannot be renamed to mark it as imported.
     ///
-    /// Without the rename, the file would look new at every start. If the ledger were lost, the node would silently rebuild it from this
-    /// outdated file. So the file is not imported at all.
+    /// An unmarked file would still await import after the node had signed more. If the slashing protection database were then lost, the
+    /// node would silently rebuild it from the file, without those later signatures.
     Unmarkable {
-        /// The path of the slashing protection database into which the signing history would be imported.
+        /// The path of the slashing protection database that the refused import was meant for.
         path: PathBuf,
-        /// The path of the EIP-3076 file that declares the validators' signing history and cannot be renamed.
+        /// The path of the EIP-3076 file that was not imported. An import must rename its file to mark it as done, and this file cannot be
+        /// renamed.
         declaration: PathBuf,
         /// Why the file cannot be renamed to mark it as imported.
         cause: io::Error,
@@ -138,7 +139,8 @@ pub enum Error {
         /// The slashing protection database's error: a storage failure, or why it rejected the input.
         cause: slashing::Error,
     },
-    /// A running node has the slashing protection database locked, and the request to that node for the database's contents failed.
+    /// A command failed to read the slashing protection database through the running node. A running node locks the database file, so other
+    /// processes have to request the contents from that node.
     LedgerRead {
         /// The path of the slashing protection database.
         ledger: PathBuf,
@@ -153,7 +155,7 @@ pub enum Error {
         /// The hash of the cluster lock whose key shares the key ceremony is replacing. The slashing protection database must belong to
         /// this lock.
         lock: eth::Root,
-        /// Why the key ceremony cannot use the slashing protection database, and what the operator should do.
+        /// Why the expiry of the old key shares could not be read or set, and what the operator should do.
         reason: Explanation,
     },
 }

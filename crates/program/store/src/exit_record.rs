@@ -11,8 +11,8 @@ use reconfiguration::exit_record::ExitRecord;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The maximum size of the file that records who has received exit signatures. The file needs about 110 bytes per validator for each
-/// recipient.
+/// The maximum size in bytes of the file that records who may hold signatures of the validators' voluntary exits. A holder may be another
+/// node, or an operator who was given signed exits. The file needs about 110 bytes per validator for each holder.
 pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the exit record";

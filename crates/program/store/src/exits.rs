@@ -1,5 +1,7 @@
-//! Stores pending exits. This node's partial exits may wait days for the other operators to sign. Fully signed exits may wait weeks for the
-//! chain.
+//! Stores pending voluntary exits on disk.
+//!
+//! An exit with only this node's partial signature may wait days for the other operators to sign. A fully signed exit may wait weeks until
+//! the chain accepts it, for example because the validator has not been active long enough.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,8 +20,8 @@ const MAX_BYTES: u64 = 4_096;
 /// The extension of the empty marker files which record that the operator has cancelled a voluntary exit with `exit drop`.
 const DROPPED: &str = "dropped";
 
-/// When the operator cancels a voluntary exit, an empty file `VALIDATOR-EPOCH.dropped` records that. This word in place of `EPOCH` cancels
-/// all exits of the validator.
+/// The word that stands for "all epochs" in the name of a cancellation marker. The empty file `VALIDATOR-EPOCH.dropped` cancels one
+/// voluntary exit, and `VALIDATOR-any.dropped` cancels all of the validator's exits.
 const ANY_EPOCH: &str = "any";
 
 /// A directory of signed exits, with one file for each validator and epoch.
@@ -81,7 +83,8 @@ impl ExitStore {
         paths.filter_map(read_exit).collect()
     }
 
-    /// Stores any partial exits from `set`, a set of this node's outgoing signatures. Logs any error.
+    /// Writes this node's partial signatures of voluntary exits to disk, so that they survive a restart. `set` holds the node's outgoing
+    /// signatures, and those for other duties are ignored. Errors are logged.
     pub fn store(&self, set: &PartialSet) {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
@@ -178,10 +181,11 @@ impl ExitStore {
         is_dropped
     }
 
-    /// Writes a marker file that cancels the exit of validator `key` for `epoch`, unless it exists.
+    /// Makes sure that a cancelled exit stays cancelled after a downgrade to Phalanx 0.3.0. The exit is identified by validator `key` and
+    /// `epoch`.
     ///
-    /// The operator can also cancel all of a validator's exits with one marker, but Phalanx 0.3.0 ignores that kind. This file keeps the
-    /// exit cancelled after a downgrade.
+    /// A cancellation is a marker file, either for one exit or for all of a validator's exits. Release 0.3.0 knows only the first kind. So
+    /// this function writes the single-exit marker if it is missing.
     fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
         if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
             // Ignore an error: only older releases need this note, and the next call retries.
@@ -225,8 +229,10 @@ impl ExitStore {
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory of the empty files (*notes*) that mark exits as cancelled by the operator. This is always the directory of
-    /// partially signed exits, even if `self` stores fully signed ones.
+    /// Returns the directory of the empty marker files (*notes*) that record cancelled exits.
+    ///
+    /// A node has two `ExitStore`s, one for partially signed exits and one for fully signed exits. Both use the same markers, which lie
+    /// among the partially signed exits.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }

@@ -153,8 +153,10 @@ pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     lock.validators.iter().map(of_validator).collect()
 }
 
-/// Returns the gas limit in the cluster lock's builder registrations, if it was filled in as a default because the cluster definition
-/// specifies none. Returns `None` if the operators specified a gas limit, or if the lock has no registrations.
+/// Returns the gas limit that the software filled in when it created the cluster lock, if the operators specified none. The value is read
+/// from the first validator's builder registration.
+///
+/// Returns `None` if the operators did specify a limit, or if the lock has no registrations.
 pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     let registration = lock.validators.first()?.builder_registration?;
     // A definition without a gas limit has zero in this field.
@@ -176,21 +178,25 @@ pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bo
 /// The fee recipients that the node used most recently. A validator is listed only if its recipient was changed after the cluster was
 /// created.
 ///
-/// This record is unsigned, so it is never used to choose a fee recipient. It serves for checks: for example, a recipient that differs from
-/// the one in the signed builder registrations can show that their file is outdated.
+/// This record is unsigned, so it is never used to choose a fee recipient, only for checks. For example, if the record has address B but
+/// the signed builder registrations on disk have address A, those registrations may be outdated.
 #[derive(Clone, Debug)]
 pub struct LastPaid {
-    /// For each validator, the latest fee recipient and any recently replaced recipients.
+    /// For each validator, the fee recipient that the node was last configured to use. Also lists the validator's replaced recipients, each
+    /// with the last epoch in which a block may still pay it.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// The modification time of the file that `validators` was read from, or `None` if it is unavailable. If the file of signed builder
-    /// registrations is newer than this, the node may not have reloaded it yet.
+    /// When the node last saved `validators` to disk, or `None` if that is unknown.
+    ///
+    /// The node gets its fee recipients from the file of signed builder registrations. If that file was modified after this time,
+    /// `validators` may not reflect the modification yet.
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the file in which the node records the fee recipients that it last used. Commands compare them with the stored builder
-/// registrations, to detect that those are missing a change.
+/// Reads the node's record of the fee recipients that it last used. A validator is listed only if its fee recipient was changed after the
+/// cluster was created.
 ///
-/// A validator is listed only if its fee recipient was changed after the cluster was created.
+/// A CLI command can compare the record with the builder registrations that the command has read. A mismatch can mean that the running node
+/// reads its registrations from a different file.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     // Despite its name, the file of previous fee recipients also lists the most recent ones.
     let path = previous::path(data);
@@ -217,8 +223,8 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }
 
-/// The result of checking signed builder registrations that change fee recipients or gas limits: those that override the cluster lock's
-/// registrations, those dated in the future, and errors for the invalid ones.
+/// The signed builder registrations that are in effect at a given time, overriding the cluster lock's fee recipients or gas limits. Also
+/// reports the registrations that were set aside as invalid or dated in the future.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effective {
     /// The newest valid registration of each validator. A validator is omitted if its newest registration is the one in the cluster lock.

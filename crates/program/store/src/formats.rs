@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
-/// How many bytes at the start of a file are searched for a format's keywords.
+/// How many bytes at the start of a user's file are searched to guess its format. For example, the keyword `cluster_definition` suggests a
+/// cluster lock.
 const SEARCHED_BYTES: usize = 1 << 20;
 
-/// How deeply a JSON document in a user's file, such as a signing history, may be nested. Each list, wrapper object or JSON string around
-/// the document counts as one level.
+/// How many layers of wrapping may surround a JSON document in a user's file. Nesting inside the document does not count.
+///
+/// A layer is a list (`[DOC]`), an object such as `{"data": DOC}`, or a JSON string that contains the document as escaped text.
 const MAX_DEPTH: usize = 4;
 
 /// A kind of file that users supply, such as a cluster lock. It is recognised by searching the file's content for characteristic strings,

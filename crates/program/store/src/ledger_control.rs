@@ -32,16 +32,16 @@ use crate::{DataDirectory, Error};
 pub struct LedgerControl {
     /// The node's data directory, which gives the path of its slashing protection database.
     pub data: DataDirectory,
-    /// The hash of the cluster lock that the key ceremony will replace. A slashing protection database that was last used with another lock
-    /// is refused.
+    /// The hash of the cluster lock whose key shares are to expire. Reading or setting the expiry fails if the slashing protection database
+    /// was last used with a different lock.
     pub lock_hash: Root,
     /// The chain's epoch clock. It is needed only if the node is stopped, because a running node uses its own clock.
     pub clock: Option<EpochClock>,
-    /// Whether the operator confirms that the node is not running on any machine. If true, a key ceremony may write the old key shares'
-    /// expiry directly to the slashing protection database file.
+    /// Whether the operator confirms that the node is not running on any machine (`--node-is-stopped`). Only then may a key ceremony write
+    /// the old key shares' expiry directly to the slashing protection database file.
     ///
-    /// If false, it must ask the running node to do that. The local file might be only a copy, and changing a copy would not stop the real
-    /// node from signing.
+    /// Without this confirmation, the node might be running on another machine with its own copy of the database. That node would not see
+    /// the expiry, and would keep signing.
     pub is_node_stopped: bool,
 }
 
@@ -92,12 +92,14 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that the slashing protection database has no expiry epoch for the node's key shares. A key ceremony sets one when it replaces
-    /// the shares. The shares and their cluster lock are then outdated, and another ceremony must not start from them. A missing database
-    /// passes the check.
+    /// Checks that no earlier key ceremony has begun to replace the node's key shares. A new ceremony must not start from such outdated
+    /// shares or their cluster lock.
+    ///
+    /// A ceremony that replaces the shares records their expiry epoch in the slashing protection database, so the check looks for that
+    /// expiry. It passes if the database's file does not exist.
     ///
     /// # Errors
-    /// The database cannot be reached, or an expiry is set.
+    /// An expiry is set, or the database exists but cannot be queried.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());

@@ -1,16 +1,18 @@
-//! Creates and opens the slashing ledger. A ledger always begins with a declared signing history.
+//! Creates and opens the slashing ledger. A new ledger needs a *declaration*: an EIP-3076 file that states what the cluster's validators
+//! have signed so far.
 //!
 //! 1. `phalanx create cluster`, `phalanx slashing init` or `phalanx slashing import` writes the declaration, `signing-history.json`.
-//! 2. When the node starts, it imports the declaration into the ledger, which then knows all validators.
-//! 3. The node marks the declaration as imported, by renaming it to `signing-history.json.imported`.
+//! 2. When the node starts, it imports the declaration into the ledger.
+//! 3. Once the import is durable, the node renames the file to `signing-history.json.imported`. After a crash before this step, the import
+//!    is simply repeated.
 //!
-//! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
-//! assumed. An empty declaration ([`directory::empty_history`]) names no network and no validators. It states that all validators missing
-//! from the ledger have never signed.
+//! A deleted ledger must never look like a new one, or the node would forget what it has signed. So a node refuses to start if it has
+//! neither a ledger nor a declaration. A declaration that kept its name would defeat this check, so a ledger is created only if its
+//! declaration can be renamed.
 //!
-//! A declaration is marked as imported only once its content is durable in the ledger. After a crash, the import is simply repeated. A
-//! deleted ledger must never look like a new ledger. So a node refuses to start if it has neither a ledger nor a declaration. For the same
-//! reason, a ledger is created only if its declaration can be marked as imported.
+//! A declaration may have been written before the genesis validators root was known. It is then assumed to be for this node's network. An
+//! empty declaration ([`directory::empty_history`]) names no network and no validators. It states that all validators missing from the
+//! ledger have never signed.
 
 mod declaration;
 mod markers;
@@ -138,7 +140,7 @@ fn require_writable(ledger: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the identity that a ledger must have for this lock: the chain, the lock's hash and the validators.
+/// Returns the values that tie a slashing protection database to one cluster: the chain, the hash of the cluster lock, and the validators.
 pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
     let validators = lock.validators.iter().map(|validator| validator.group_key).collect();
     Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators }
@@ -147,8 +149,10 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 /// The result of importing a signing history into the ledger.
 #[derive(Debug)]
 pub struct ImportOutcome {
-    /// Which validators of the EIP-3076 history the slashing protection database recognised, and which imported records conflict with
-    /// others.
+    /// A summary of the EIP-3076 import. It lists which of the file's validators were imported, and which were skipped as unknown to the
+    /// slashing protection database.
+    ///
+    /// The summary also lists the imported records that are slashable together with another record, in the file or in the database.
     pub imported: Imported,
     /// The cluster's validators that still need a signing history: they are neither in the slashing protection database nor in any history
     /// supplied so far.
@@ -158,12 +162,14 @@ pub struct ImportOutcome {
     pub missing: Vec<GroupKey>,
 }
 
-/// Imports a signing history, and creates the ledger if it is missing. The history must name each validator by its public key, not by the
-/// key of a share.
+/// Imports a signing history into the ledger (the slashing protection database). The history must name each validator by its public key,
+/// not by the key of a share. `strategy` says whether to keep recent messages, or only the highest epochs and slot.
 ///
-/// Validators that the ledger already has are imported immediately. The histories of new validators are collected in a staging file, the
-/// *declaration*, which is imported only once it covers all of them. This way, a crash never leaves a validator in the ledger without its
-/// history.
+/// Histories of validators that are already in the ledger are imported immediately.
+///
+/// Histories of the cluster's other validators wait in a staging file, and the result lists the validators that still lack one. The call
+/// that supplies the last history adds all those validators together, and creates the ledger if needed. So a crash never leaves a validator
+/// in the ledger without its history.
 ///
 /// # Errors
 /// The history is for another network, an epoch or slot is out of range, or a file cannot be used.
@@ -203,9 +209,11 @@ pub fn import(
     Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Merges `to_declare` and `earlier_histories` into the EIP-3076 file that is waiting to be imported into the slashing protection database.
+/// Writes the EIP-3076 file that waits to be imported into the slashing protection database. Returns those of `new_validators`, the
+/// validators not yet in the database, for which the file has no history.
 ///
-/// `new_validators` are the validators that are not in the database yet. Returns those of them that still have no history in the file.
+/// The file is overwritten with `earlier_histories` plus `to_declare`. So pass its previous content as `earlier_histories`, which is kept
+/// in full. If the database exists, `to_declare` is first reduced to the records of `new_validators`.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,
@@ -231,10 +239,10 @@ fn write_declaration(
     Ok(still_without_history)
 }
 
-/// Reads the EIP-3076 files that are waiting to be imported into the slashing protection database.
+/// Reads the EIP-3076 files that are waiting to be imported into the slashing protection database, except those that cannot be renamed.
 ///
-/// Skips any file that cannot be renamed, because the rename is what marks a file as imported. If the database were later lost, the node
-/// would rebuild it from the unmarked file, without the signatures made since.
+/// A later import renames its file to mark it as done. If a file were imported without that mark, the node would use it again to rebuild a
+/// lost database. The rebuilt database would lack all signatures made since the first import.
 fn usable_declared_histories(data: &DataDirectory, owner: &Owner) -> Result<Vec<Interchange>, Error> {
     let mut declarations = declaration::read_all(data, owner)?;
     declarations.retain(Declaration::can_be_marked_imported);
@@ -278,11 +286,13 @@ fn import_for_known_validators(
     Ok(report)
 }
 
-/// Merges the EIP-3076 files that are waiting to be imported. Returns the path of the first file and the merged history, or `None` if there
-/// is no file. An import must rename its file to mark it as done, so files that cannot be renamed are skipped.
+/// Returns the signing history that is waiting in the data directory to be imported, with its file's path, or `None` if there is none.
+/// Several EIP-3076 files are merged, and the first file's path is returned. Changes no history file.
 ///
-/// A file with no network and no validators has a special meaning: all validators missing from the slashing DB have never signed. Merging
-/// would lose that meaning, so such a file is returned on its own.
+/// An import must rename its file to mark it as done, so files that cannot be renamed are skipped.
+///
+/// A special empty file, as written by `phalanx slashing init`, declares that the validators missing from the slashing DB have never
+/// signed. Merging would lose that meaning, so such a file is returned on its own.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.
@@ -424,10 +434,10 @@ fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     Ok(ledger)
 }
 
-/// Returns the first of `validators` that has no signing history in `declared`, the EIP-3076 files that are waiting to be imported.
+/// Returns the first of `validators` that has no usable signing history in `declared`, the EIP-3076 files that are waiting to be imported.
 ///
-/// A history counts as missing if its file cannot be renamed to mark it as imported. Otherwise, if the slashing DB were lost later, the
-/// node would import that file again and trust an outdated history.
+/// A file is usable only if it can be renamed after the import, so a file in a read-only directory is not. Such a file would look
+/// unimported forever. If the slashing DB were later lost, the node would rebuild it from that outdated file.
 fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> Option<GroupKey> {
     let mut declared_keys = BTreeSet::new();
     for declaration in declared {
@@ -438,8 +448,10 @@ fn first_without_history(validators: &[GroupKey], declared: &[Declaration]) -> O
     validators.iter().find(|key| !declared_keys.contains(&key.0)).copied()
 }
 
-/// Returns the error for a validator whose signing history cannot be imported. Either no file in `declared` lists the validator, or its
-/// file cannot be renamed to mark it as imported.
+/// Returns the error for validator `key`, which has no signing history that can be imported. `declared` holds the EIP-3076 files that await
+/// import, each already tested for whether it can be renamed.
+///
+/// The error is `Unmarkable` if the validator's history is in a file that failed this test, and `NoHistory` otherwise.
 fn missing_history_error(ledger: &Path, key: GroupKey, declared: Vec<Declaration>) -> Error {
     // An import must rename its history file, so it skips a file that cannot be renamed. If the validator's history is in a skipped file,
     // name that file in the error.

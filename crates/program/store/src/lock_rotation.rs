@@ -217,11 +217,14 @@ impl LockRotation {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Atomically stores the cluster lock and key shares in `next`, so that the node can later switch to them from the current lock,
-    /// `present`. At that switch, `addresses` replaces the file [`names::PEER_ADDRESSES`].
+    /// Atomically stores a recovered cluster lock and its key shares (`next`), so that the node can later switch to them. `present` is the
+    /// current lock. At the switch, `addresses` replaces the file [`names::PEER_ADDRESSES`].
     ///
-    /// Use this for key shares recovered from the encrypted copy that a peer kept. They are marked as recovered, because this operator's
-    /// previous machine may have signed with them, which the local slashing DB would not show.
+    /// Peers keep an encrypted copy of a node's key shares, in case the node is restored from an older backup. Use this function for shares
+    /// from such a copy.
+    ///
+    /// The operator's previous machine may have signed with these shares, which the local slashing DB would not show. So the first start
+    /// with `next` waits for the same safety checks as after a restore.
     ///
     /// # Errors
     /// A cluster change is in progress, or the files cannot be written.
@@ -293,11 +296,11 @@ impl LockRotation {
         Ok(destination)
     }
 
-    /// Takes a new cluster lock that adds validators out of the archive, so that the node will switch to it from `present`, the current
-    /// lock. Returns whether a lock was moved.
+    /// Restores an archived cluster lock that was meant to replace `present`, the current lock, so that the node will switch to it after
+    /// all. Takes the first such lock that it finds, and returns whether one was restored.
     ///
-    /// The node archives such a lock if peers report a resharing, which makes it obsolete. Call this if the operator confirms that those
-    /// reports were false. The archive may hold this node's only copy of the added validators' key shares.
+    /// The node archives a pending lock if peers report that a resharing has made that lock obsolete. Call this if the operator confirms
+    /// that those reports were false. The archive may hold this node's only copy of the key shares for validators that the lock adds.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.
@@ -350,7 +353,7 @@ impl LockRotation {
         Ok(Some(next))
     }
 
-    /// Whether the switch to the next lock has begun and is not finished.
+    /// Whether the node has begun to switch to a new cluster lock, and has not finished.
     pub(crate) fn is_switching(&self) -> bool {
         self.directory.join(SWITCHING).exists()
     }

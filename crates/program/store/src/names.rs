@@ -136,9 +136,11 @@ table! {
     /// which the previous shares could sign.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
-    /// The directory with which a restored node recovers key shares that are newer than its backup. Peers keep an encrypted copy of those
-    /// shares, and this directory holds the backup's secret key for decrypting it. If the operator supplied the copy by hand (`restore
-    /// --parcel`), the copy and its cluster lock are here too.
+    /// The directory with the files that a restored node needs if the cluster has reshared its keys since the backup.
+    ///
+    /// Each backup contains a secret key, which a restore puts here. Before it was lost, the node encrypted its newer key shares to that
+    /// key, and gave the copy to its peers. If the operator supplies the copy by hand (`restore --parcel`), the copy and its cluster lock
+    /// are here too.
     ///
     /// The node deletes the directory once it runs with the cluster's newest lock.
     pub RECOVERY = "recovery":
@@ -197,7 +199,8 @@ table! {
     /// The alerts that the node has already sent to its operator.
     pub ALERTS = "alerts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The latest result for each component and task, such as whether a beacon node could build a block. No duty depends on this file.
+    /// The file that keeps failures visible after a restart. For each component, such as a beacon node or a signer, it has the latest
+    /// result of each task, such as building a block. No duty depends on this file.
     pub ATTEMPTS = "attempts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The slots whose failures, such as a missed block, the operator has acknowledged with `phalanx status --dismiss`.
@@ -233,8 +236,8 @@ pub const FIRST_OPERATOR: &str = "first.json";
 /// that cluster.
 pub const INVITED_OPERATOR: &str = "invited.json";
 
-/// The saved state of an operator who is joining a running cluster. The file holds the suggestion to add this operator, which the cluster's
-/// operators must approve, and whether the joining operator has confirmed it.
+/// The file in which a node saves its progress while it joins a running cluster. It holds the suggested cluster change that adds the node,
+/// and whether the node's own operator has confirmed that change.
 pub const NEWCOMER: &str = "newcomer.json";
 
 /// A copy of a running cluster's lock, which a joining operator saves so that an interrupted join does not have to fetch it again. This
@@ -275,12 +278,14 @@ pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 /// result with its peers. So a restored node can recover shares that are newer than its backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// An encrypted copy of the node's current key shares, needed if they are newer than the backup from which it was restored. A restored node
-/// normally fetches this copy from a peer, but the operator can supply it with `restore --parcel`.
+/// The path at which `restore --parcel` stores the encrypted key shares that the operator has supplied.
+///
+/// A restored node needs such a copy if the cluster has reshared its keys since the backup. Normally the node fetches the copy from a peer
+/// instead.
 pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
-/// The path at which a restore stores the cluster lock for the key shares that it is recovering. Used if the operator supplies an encrypted
-/// copy of those shares by hand, with `phalanx restore --parcel`.
+/// The path at which `phalanx restore --parcel` stores the cluster lock that the supplied key shares belong to. That lock is newer than the
+/// backup's, and the restored node switches to it later.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 
 /// The last epoch in which a set of archived keystores could sign. The file is stored next to those keystores.

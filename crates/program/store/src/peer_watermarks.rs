@@ -33,8 +33,8 @@ pub struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// The time since which this node has been running and tracking what its peers sign, in nanoseconds since genesis. A short restart does
-    /// not reset it. Absent in files from earlier releases.
+    /// When this node began its uninterrupted record of what its peers sign, in nanoseconds since genesis. Downtime of up to one slot does
+    /// not count as an interruption. Files from earlier releases lack this field, which then reads as 0.
     #[serde(default)]
     since_ns: i64,
     /// When the file was written, in nanoseconds since genesis. The file covers what this node had seen its peers sign up to that time.

@@ -53,8 +53,10 @@ pub struct ValidatorSettings {
     pub fee_recipient: Address,
     /// The gas limit for proposer preferences.
     pub gas_limit: u64,
-    /// False if the validator should use the gas limit that the network's configuration schedules for each epoch, but the node knows no
-    /// such schedule yet. `gas_limit` then falls back to the one in the validator's builder registration.
+    /// Whether `gas_limit` is the validator's intended limit, and not just a fallback.
+    ///
+    /// Some validators follow the network's gas limit schedule. Until the node knows that schedule, this field is false for them, and
+    /// `gas_limit` comes from their builder registration.
     pub is_gas_limit_known: bool,
 }
 
@@ -84,11 +86,11 @@ pub struct Problem {
 
 /// Returns each validator's proposer settings (fee recipient and gas limit).
 ///
-/// - `position` is the operator's index in the cluster lock. It selects the key share by which the validator client identifies each
-///   validator.
+/// - `position` is the operator's index in the cluster lock. The validator client knows each validator by the public key of this operator's
+///   share.
 /// - `changed` holds the builder registrations that override those in the cluster lock. The caller must have verified their signatures.
-/// - `scheduled_gas_limit` is the limit from the network's gas limit schedule, if known. It applies to validators that registered a default
-///   limit.
+/// - `scheduled_gas_limit` is the limit from the network's gas limit schedule, if known. It replaces a registered limit that equals
+///   `DEFAULT_GAS_LIMIT`, or the default that the lock was created with.
 pub fn validators(
     lock: &Lock,
     position: usize,
@@ -138,7 +140,8 @@ pub fn read(path: &Path) -> Existing {
     }
 }
 
-/// Replaces the file atomically. The caller must have checked that it is missing or [ours](Existing::Ours).
+/// Atomically writes `proposer-config.json` to `path`. The caller must have checked that the file is missing, or that [Phalanx wrote it and
+/// nobody has edited it](Existing::Ours).
 ///
 /// # Errors
 /// The file or its directory cannot be written.
@@ -250,8 +253,9 @@ fn most_common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
 /// Returns a stripped-down URL for `builder`, to put into the validator client's proposer config: just an origin, plus a fragment if
 /// needed.
 ///
-/// The client never connects to this URL, because the node requests the bids. The client only signs a message that authorises those
-/// requests, which must contain `builder.data`. It takes that value from the URL's fragment, or from the host name if there is no fragment.
+/// The client never connects to this URL, because the node requests the bids. The client only signs an authorisation for those requests.
+/// The authorisation must contain `builder.data`, the bytes that identify the builder. The client reads these bytes from the URL's
+/// fragment, or uses the host name if there is no fragment.
 ///
 /// So the URL can omit credentials and paths, which do not belong in a world-readable file. It also omits any character that a start
 /// script's shell might interpret.

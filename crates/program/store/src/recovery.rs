@@ -1,10 +1,10 @@
 //! Reads and writes the two files that let a node restored from an old backup recover its current key shares.
 //!
-//! One file holds a public *recovery key* for each backup, and the backup holds the private key. The node encrypts its current shares to
-//! these keys and stores the result with its peers, where a restored node can fetch it.
+//! `recovery-keys.json` holds a public *recovery key* for each backup, and the backup holds the private key. The node encrypts its current
+//! shares to these keys and stores the result with its peers, where a restored node can fetch it.
 //!
-//! The other file holds the epoch at which the current shares replaced the previous ones. That epoch shows which of two cluster locks is
-//! newer.
+//! `shares-begin` records when the current shares replaced the previous ones. A restored node compares this epoch with that of the shares
+//! that a peer offers. The shares with the later epoch are newer.
 
 use cluster::Lock;
 use eth::Epoch;
@@ -17,7 +17,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// shares took over.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the public keys to which the node encrypts its key shares, so that an older backup can recover them. There is one key per backup.
+/// Reads the public recovery keys of the node's backups, one per backup. The node encrypts its key shares to these keys, so that a node
+/// restored from a backup can decrypt shares that were created after the backup.
 ///
 /// Returns no keys if the file is missing or damaged. The node then reminds its operator to create a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
@@ -25,8 +26,10 @@ pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
 }
 
-/// Stores the public recovery keys of the node's backups. Each backup holds the private half of one key. The node encrypts its later key
-/// shares to these keys and gives the result to its peers, so that even an old backup can recover those shares.
+/// Stores the public recovery keys of the node's backups. Each backup holds the private half of one recovery key.
+///
+/// A resharing makes the shares in a backup obsolete. So the node encrypts its new shares to the recovery keys, and gives that copy to its
+/// peers. A node restored from the backup can then fetch and decrypt the copy.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -34,9 +37,11 @@ pub fn write_keys(data: &DataDirectory, keys: &RecoveryKeys) -> Result<(), Error
     directory::replace_file(&data.path(names::RECOVERY_KEYS), &keys.to_json(), 0o644)
 }
 
-/// Writes the file `shares-begin`, which records that the key shares of `lock` sign from the epoch after `last_old_epoch`.
+/// Records in the file `shares-begin` when the key shares of `lock` start signing. `last_old_epoch` is the last epoch of the previous
+/// shares, and the new shares sign from the epoch after it.
 ///
-/// This is used to compare cluster locks. The one with the later `last_old_epoch` is newer, and on a tie, the one with more validators.
+/// The recorded epoch orders a cluster's locks: a later epoch means a newer lock. Adding validators keeps the shares and the epoch, so on a
+/// tie, the lock with more validators is newer.
 pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoch) -> Result<(), Error> {
     let note = format!("{} {last_old_epoch}\n", lock.shares_hash());
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
@@ -52,10 +57,10 @@ pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Returns the `Generation` of `lock`, which is used to tell whether another lock of the same cluster is newer.
+/// Returns the data that places `lock` in its cluster's history. Of two locks, the one whose key shares started signing later is newer.
 ///
-/// `content` is the content of [`names::SHARES_BEGIN`], which supplies the last epoch of the previous key shares. It is ignored if it is
-/// invalid, or was written for other key shares than those of `lock`. [`generation`] does the same, but reads the file itself.
+/// `content` is the content of the file [`names::SHARES_BEGIN`], which records when the shares started. The content is ignored if it is
+/// invalid, or was written for other key shares than those of `lock`.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
     // Format: `<shares hash> <last epoch of the previous shares>`. The epoch is ignored unless the hash matches the shares in `lock`.
     let text = String::from_utf8_lossy(content);

@@ -11,9 +11,10 @@ use reconfiguration::{Id, LockSummary, ReplacementProofs};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
-/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. It is still read, and
-/// is written in case of a downgrade. It is stored with the archived files of that change's key ceremony, in a subdirectory of
-/// `former-locks`.
+/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. The marker lies among
+/// the archived files of that change's key ceremony, under `former-locks`.
+///
+/// This release still reads the marker. It also still writes the marker, as a precaution for a later downgrade.
 const VOID: &str = "void";
 
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
@@ -86,8 +87,9 @@ pub fn write(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Err
     Ok(())
 }
 
-/// Builds the file that lists earlier cluster locks, with the operators' signed statements that each was replaced. It goes into the node's
-/// new data directory after a cluster change has replaced `old_lock`. `key` is the node's identity key.
+/// Builds the file that lists the cluster's earlier locks, with the operators' signed statements that each was replaced. The file goes into
+/// the node's new data directory after a cluster change has replaced `old_lock`. `key` is the node's identity key, which is needed to load
+/// the statements.
 ///
 /// The statements are copied from `old_directory`, and are omitted if it is `None` or unreadable. `old_lock` is always listed, so that the
 /// node recognises peers that still use it.
@@ -100,9 +102,10 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
-/// For each cluster change that `proofs` lists as abandoned, writes an empty file named `void` into the archive directory of that change's
-/// key ceremony, under `former-locks`. This is only needed after a downgrade to Phalanx 0.3.0, which has no other way to tell that a change
-/// was abandoned.
+/// Records abandoned cluster changes in the form that Phalanx 0.3.0 understands, in case the operator downgrades later.
+///
+/// This release lists abandoned changes in `proofs`, but 0.3.0 only looks for an empty file named `void`. So each abandoned change gets
+/// such a file, in its subdirectory of `former-locks`.
 ///
 /// # Errors
 /// A file or its directory cannot be written.

@@ -7,11 +7,11 @@
 pub struct Row {
     /// The name of the file or directory.
     pub name: &'static str,
-    /// The directory that contains the file.
+    /// Where the file or directory called `name` is stored, such as next to the cluster lock.
     pub place: Place,
     /// Whether `name` refers to a file or a directory.
     pub shape: Shape,
-    /// Who writes the file or directory `name`, such as the running node or the operator's CLI commands.
+    /// Who writes this entry of the data directory, such as the running node or the operator's CLI commands.
     pub writer: Writer,
     /// What a backup and a restore do with the file.
     pub backup: Backup,
@@ -19,15 +19,16 @@ pub struct Row {
     pub switch: Switch,
     /// What the node process may do with the file when it runs in its sandbox.
     pub access: Access,
-    /// What the node loses if the file `name` is corrupt. `phalanx check` and `phalanx backup` print this text if the file is not valid
-    /// JSON. Leave it empty to exclude the file from that check.
+    /// What the node loses if this file is corrupt, such as "your signature for that exit is lost". `phalanx check` and `phalanx backup`
+    /// print this text if the file is not valid JSON. If the text is empty, they skip the JSON test for this file.
     pub loss: &'static str,
 }
 
-/// Which directory holds one of a node's files: the cluster lock's, the slashing protection database's, or one chosen on the command line.
+/// Where one of a node's files is stored: next to the cluster lock, next to the slashing protection database, or at a path given on the
+/// command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// The file has its own command-line option that sets its path. By default, it is next to the cluster lock.
+    /// A command-line flag sets the file's path. Without the flag, the file is in the same directory as the cluster lock.
     Flag,
     /// The file is in the same directory as the cluster lock. That directory may be read-only.
     Lock,
@@ -47,8 +48,8 @@ pub enum Shape {
 /// Who writes a given file in the data directory: cluster setup, the running node, the operator's CLI commands, or both of the last two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// The file is written by cluster setup, by a restore, or manually by the operator, and does not change while the node runs. The node
-    /// needs write access only when it switches to a new cluster lock.
+    /// The file is written by cluster setup, by a restore, or manually by the operator. The node does not write it, except when switching
+    /// to a new cluster lock.
     SetUp,
     /// Only the node writes the file.
     Node,
@@ -77,13 +78,15 @@ pub enum Backup {
 pub enum Switch {
     /// The file stays unchanged when the node switches to a new cluster lock.
     Stays,
-    /// A cluster change may bring a new version of the file, which is staged with the new cluster lock. If so, that version is moved into
-    /// the data directory when the node switches to the new lock. Otherwise the file stays as it is.
+    /// A new version of this data directory file may be staged together with a new cluster lock. The node installs that version when it
+    /// switches to the lock. If none was staged, the file stays as it is.
     Brought,
     /// The file is deleted when the node switches to a new cluster lock.
     Removed,
-    /// `LockRotation::switch` has dedicated code that replaces or creates this data directory file, if the cluster change requires it. The
-    /// variant only documents that, so assigning it to another file has no effect without such code.
+    /// When the node switches to a new cluster lock, it replaces or creates this data directory file if the cluster change requires it.
+    ///
+    /// Marking a file as `Replaced` in `names::TABLE` does not make that happen. You must also write the code for that file in
+    /// `LockRotation::switch`.
     Replaced,
 }
 

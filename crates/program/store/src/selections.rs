@@ -42,7 +42,8 @@ fn has_selections(set: &PartialSet) -> bool {
     matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution)
 }
 
-/// Whether selection proofs for `epoch` could be useful after a restart in the epoch `now`.
+/// Whether selection proofs for `epoch` are worth keeping on disk in the epoch `now`. That is true from `now` up to `EPOCHS_AHEAD` epochs
+/// after it.
 fn is_current(epoch: Epoch, now: Epoch) -> bool {
     epoch.0.checked_sub(now.0).is_some_and(|ahead| ahead <= EPOCHS_AHEAD)
 }

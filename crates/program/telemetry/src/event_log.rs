@@ -312,8 +312,10 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
     }
 }
 
-/// Logs that the last connection to a peer has closed. `online` includes this node. A planned shutdown is not a warning as long as enough
-/// nodes remain.
+/// Logs that the last connection to a peer has closed.
+///
+/// `online` is the number of cluster nodes that are still online, including the local node. `needed` is the signing threshold. The log
+/// level is INFO if the peer's shutdown was planned and `online` is at least `needed`. Otherwise the level is WARN.
 pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: usize, needed: usize) {
     if is_planned && online >= needed {
         tracing::info!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");

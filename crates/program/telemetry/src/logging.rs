@@ -190,7 +190,10 @@ pub fn name_file(path: &Path, format: Format) {
 }
 
 /// Writes why the process is exiting, after all queued lines and regardless of the log level: `shown` to standard error, and `logged` to
-/// the log file. Once logging has started, a stalled reader does not keep the process from exiting.
+/// the log file.
+///
+/// An output can block, for example if standard error is a pipe that nobody reads. Once logging has started, the function gives up after a
+/// timeout, so that the process can still exit. Before that, it writes directly and has no timeout.
 pub fn last_words(shown: &str, logged: &str) {
     let line = format!("{shown}\n").into_bytes();
     let in_file = FILE.get().map(|(path, format)| (path, error_line(logged, *format).into_bytes()));
@@ -299,7 +302,10 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(directives + missed_duties).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
 
-/// Checks that the log could be written to this file. Does not create it, because a file owned by another user could lock the node out.
+/// Checks that the log could be written to this file, without creating the file.
+///
+/// The check may run as another user than the node, such as root. If the check created the file, that user would own it, and the node might
+/// be unable to write its log.
 ///
 /// # Errors
 /// The error that [`start`] would return for the file.

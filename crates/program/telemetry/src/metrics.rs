@@ -296,10 +296,11 @@ impl Metrics {
         self.readyz.set(code);
     }
 
-    /// Increments the metric for a node that leads consensus on too many block proposals.
+    /// Increments `phalanx_blocks_beyond_turns`, which shows that a node is the consensus leader for more than its share of block
+    /// proposals.
     ///
-    /// Each block has a scheduled leader, but another node can take over. Call this when `leader` has just taken over a block, and has
-    /// recently led clearly more blocks than it was scheduled for (see `LeaderShare::if_skewed`).
+    /// The nodes take turns as leader, but another node can take over a turn. Call this when `leader` has just taken over a turn, and
+    /// `LeaderShare::if_skewed` finds that it has recently led at least 1.5 times its share.
     pub fn skewed_share(&self, leader: qbft::PeerIndex) {
         self.consensus.count_skewed_share(leader);
     }

@@ -92,7 +92,8 @@ impl Endpoint {
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(health.run(read)));
     }
 
-    /// Switches to serving the running node's metrics and readiness, along with the additional `pages`.
+    /// Makes the endpoint serve the running node's metrics and readiness, along with the additional `pages`. These replace the placeholder
+    /// pages that the endpoint serves while the node starts.
     pub fn show(&self, monitor: Monitor, pages: Router<Monitor>) {
         *self.pages.lock() = Router::new()
             .route("/metrics", get(metrics))
@@ -186,11 +187,11 @@ async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     page(&monitor.registry)
 }
 
-/// Sets the `phalanx_losing` gauges, one for each cause of lost rewards, from the problems in `verdict`. Called before each scrape, so all
-/// gauges exist from the first scrape on.
+/// Sets the `phalanx_losing` gauge for each cause of lost rewards: 1 if `verdict` has a problem with that cause, and otherwise 0. Called
+/// before each scrape, so all gauges exist from the first scrape on.
 ///
-/// Ignores failures from before the slot `recent`. A failure stays in `verdict` until it is fixed or dismissed, so Prometheus could
-/// otherwise repeat its alert for months.
+/// Some problems are past failures, such as a missed block. A past failure stays in `verdict` until it is fixed or dismissed, so Prometheus
+/// could repeat its alert for months. Failures from before the slot `recent` are therefore ignored.
 pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
     let is_present = |finding: &&Finding| finding.failed_slot.is_none_or(|slot| slot >= recent);
     for what in diagnosis::losses::names() {

@@ -1,8 +1,8 @@
-//! Exits the process when any of its threads or tasks panics, so that the service manager restarts it.
+//! Exits the process when any of its threads or tasks panics, so that the service manager restarts it. Otherwise the process would keep
+//! running without its ledger, networking or signing, and seem healthy. Tasks need no registration to be covered.
 //!
-//! Otherwise the process would keep running without its ledger, networking or signing, and seem healthy. Tasks do not need to be registered
-//! for this. The exception is code that handles one remote connection or message: a panic there drops only that connection or message, or
-//! others could crash the node at will.
+//! The process does not exit if the panic is in code that handles one remote connection or message. Only that connection or message is
+//! dropped. If such a panic ended the process, a remote party could crash the node at will.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::PanicHookInfo;

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 /// The number of epochs, and of sync committee periods, whose duties are kept.
 const KEPT: usize = 4;
 
-/// The validator duties known so far. The client's owner sets them, and the client reads them each slot.
+/// The validator duties known so far. The code that runs the validator client fills them in, and the client reads them each slot.
 #[derive(Debug, Default)]
 pub struct Duties {
     known: Mutex<Known>,
@@ -59,8 +59,10 @@ impl Duties {
         self.known().validators = validators;
     }
 
-    /// Returns each validator's public key, by validator index. These are the keys that identify the validators in requests to the `Node`
-    /// and to the signer.
+    /// Returns the public key by which the `Node` and the signer know each validator, by validator index.
+    ///
+    /// For the built-in validator client, this is the validator's full public key. For a client that uses the validator API, it can be a
+    /// key share's public key.
     pub fn validators(&self) -> BTreeMap<ValidatorIndex, PublicKeyBytes> {
         self.known().validators.clone()
     }

@@ -34,7 +34,8 @@ pub enum Failure {
     /// The deadline had already passed when the request went to the signer.
     #[error("the slot ended before the signer could be asked to sign")]
     NoTimeLeft,
-    /// The node's response is for a different duty.
+    /// The Phalanx node's response does not match the request, such as attestation data for another slot. Also used if the node returns no
+    /// selection proofs in time. The string describes the problem.
     #[error("unexpected response from the node: {0}")]
     OtherDuty(String),
 }

@@ -14,7 +14,8 @@ pub struct Head {
     pub slot: Slot,
     /// The root of the head block.
     pub block: Root,
-    /// The root of the block that determines the duties of the head's epoch. Zero if the node does not report it.
+    /// The root of the block that determines the attester duties of the head's epoch. That block is the last one before the previous epoch,
+    /// and the Beacon API calls the root `previous_duty_dependent_root`. Zero if the head was reported without this root.
     pub previous_dependent_root: Root,
     /// The root of the block that determines the attester duties for the epoch after the head's epoch. That block is the last one before
     /// the head's epoch, and the Beacon API calls it `current_duty_dependent_root`. Zero if the node does not report it.

@@ -54,7 +54,8 @@ const QUIET_PART: i64 = 40;
 ///
 /// An implementation must identify each validator by the same public key as the [`Signer`] does.
 pub trait Node: Backend {
-    /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
+    /// Returns the block root of the chain's head. If the execution client has not verified that block yet, fails with [`optimistic_head`].
+    /// Other failures, such as an unreachable beacon node, give their own errors.
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
     /// Returns the block root that sync committee members sign in the slot. This is normally `local`, this node's verified head. If the
@@ -135,11 +136,13 @@ impl<N: Node> Client<N> {
         self.run_from(first)
     }
 
-    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for key shares that
-    /// have never signed. With other shares, an earlier process may already have signed in that slot.
+    /// Performs all duties from the slot `first` on, even if that slot has already begun. The future never completes.
     ///
-    /// The client decides only once per slot which validators to sign for. So this waits until the duties are known and the signer has
-    /// loaded `validators` key shares, but only until a quarter of the slot `first` has passed.
+    /// Use this only for key shares that have never signed. With other shares, an earlier process may already have signed in that slot, so
+    /// use [`Client::run`].
+    ///
+    /// The client decides only once per slot which validators to sign for. So it first waits until the duties are known and the signer has
+    /// loaded `validators` key shares. A quarter of the way into `first`, it stops waiting and starts with what it has.
     pub async fn run_with_new_shares(self: Arc<Self>, first: Slot, validators: usize) {
         let Parts { spec, clock, signer, .. } = &self.parts;
         let last_moment = spec.slot_start_ns(first) + spec.slot_duration_ns() / 4;

@@ -54,7 +54,10 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     }
 }
 
-/// Signs the RANDAO reveal. If the signer fails before the slot, or does not have the key share yet, it is retried when the slot starts.
+/// Signs the RANDAO reveal for a block proposal.
+///
+/// If the proposal's slot has not started, the first attempt is made ahead of time. Unless that attempt succeeds, another follows when the
+/// slot starts. Returns `None` if the signer then fails or lacks the key share.
 async fn sign_randao_reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<SignatureBytes> {
     let ProposerDuty { pubkey, slot, .. } = duty;
     let sign = || async move {
@@ -113,8 +116,10 @@ async fn sign_payload<N: Node>(client: &Client<N>, duty: ProposerDuty, block: Ro
 }
 
 impl<N: Node> Client<N> {
-    /// Signs and submits proposer preferences, for the validators whose key shares the signer has. All clients of a cluster must sign the
-    /// same preferences, or their partial signatures do not combine. Returns false if any has failed; the caller may then try again.
+    /// Signs and submits proposer preferences. Skips validators for which the signer has no key share. All clients of a cluster must sign
+    /// the same preferences, or their partial signatures do not combine.
+    ///
+    /// Returns false if signing or submitting failed for a validator that was not skipped. The caller may then try again.
     pub async fn prefer(&self, preferences: Vec<ProposerPreferences>) -> bool {
         let own = self.parts.signer.validators();
         let keys: BTreeMap<ValidatorIndex, PublicKeyBytes> = self.duties.validators();
@@ -134,9 +139,10 @@ impl<N: Node> Client<N> {
         submit_batches(self.slot_now(), signed, complete, submit).await == of_own.len()
     }
 
-    /// Signs and submits the messages that authenticate a proposer when it requests a bid from a builder (Gloas). Like [`Client::prefer`]
-    /// for proposer preferences, skips validators for which the signer has no key share. Returns false if any other message was not signed
-    /// or not accepted.
+    /// Signs and submits the messages that authenticate a proposer when it requests a bid from a builder (Gloas). Skips validators for
+    /// which the signer has no key share.
+    ///
+    /// Returns true if every message that was not skipped was signed and accepted.
     pub async fn authorize_builder_requests(
         &self,
         mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>,

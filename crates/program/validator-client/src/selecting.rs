@@ -58,10 +58,11 @@ impl Contributors {
 }
 
 impl<N: Node> Client<N> {
-    /// Determines which of an epoch's attesters are aggregators. Call this when the attester duties become known or change.
+    /// Obtains and stores the selection proofs that determine which of an epoch's attesters are aggregators. Call this when the attester
+    /// duties become known or change.
     ///
-    /// The client submits partial selection proofs, and the Phalanx node combines them with those of its peers. Returns true if it returned
-    /// a full proof for every attester.
+    /// The client submits partial proofs, and the Phalanx node combines them with those of its peers. The result is true if every attester
+    /// whose key share the signer holds now has a full proof.
     ///
     /// # Errors
     /// The Phalanx node returned no full selection proofs.
@@ -69,12 +70,12 @@ impl<N: Node> Client<N> {
         self.select_among(epoch, self.duties.attesters_with(epoch, |_| true)).await
     }
 
-    /// Obtains the missing selection proofs of the attesters in `slots`, which determine whether they aggregate. Skips attesters for which
-    /// the signer has no key share, and returns true if no other proof is missing afterwards. [`Client::select_attesters`] does the same
-    /// for a whole epoch.
+    /// Obtains the missing selection proofs of the attesters in `slots`. The proofs determine which attesters are aggregators.
+    ///
+    /// Considers only attesters whose key share the signer holds. Returns true if all of those attesters now have a proof.
     ///
     /// # Errors
-    /// The node returned no combined selection proofs.
+    /// The Phalanx node returned no combined selection proofs.
     pub async fn select_missing(&self, slots: &Range<Slot>) -> Result<bool, Failure> {
         let epoch = self.parts.spec.epoch_of(slots.start);
         let mut attesters = self.duties.attesters_with(epoch, |duty| slots.contains(&duty.slot));

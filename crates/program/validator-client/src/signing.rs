@@ -23,20 +23,24 @@ const LOG_TARGET: &str = "validator::signing";
 /// A stream of signatures, batched as the signers finish them. Each is paired with a `Name` that identifies its message. No batch is empty.
 pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
-/// The validator client's interface to the slashing ledger.
+/// Gives the validator client permission to sign blocks and attestations. The slashing protection database decides which of them are safe
+/// to sign.
 pub trait Permits: Send + Sync + fmt::Debug {
     /// Asks the slashing protection database for permission to sign the messages in `request`.
     ///
-    /// `Ok` does not mean that all of them may be signed. The permission covers only those that the database has recorded, so the caller
-    /// must check each message against it. Some implementations record new messages in this call, while others only look up existing
-    /// records.
+    /// `Ok` does not mean that all of them may be signed. The permit covers only the messages that the database has recorded, so the caller
+    /// must check each message against the permit.
+    ///
+    /// A Phalanx node records each message before handing it to the client, so the node's implementation only looks the records up. A
+    /// client with its own database records the messages in this call.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
-    /// Signs messages that the slashing protection database has already recorded. Returns the signatures by validator, omitting messages
-    /// that were not signed.
+    /// Signs those blocks or attestations that the slashing protection database has already recorded. Returns the signatures by validator.
     ///
-    /// This is a shortcut for when one process holds both the database and the key shares for all of `messages`. That process checks the
-    /// database itself, which saves the round trip of calling `permit`. In any other setup, nothing is signed and the result is empty.
+    /// A Phalanx node records each message before handing it to the validator client. If one process holds both the database and the key
+    /// shares for all of `messages`, that process can look up the records and sign in one step. This saves the round trip for a permit.
+    ///
+    /// In any other setup, nothing is signed and the result is empty.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],
@@ -72,7 +76,10 @@ impl<N: Node> Client<N> {
         self.sign_until(slot, self.end_of(slot), messages)
     }
 
-    /// Like [`Client::sign`], but with an explicit deadline.
+    /// Signs non-slashable messages, and gives the signer until `deadline` to do so.
+    ///
+    /// Returns a stream that yields the signatures in batches, each signature with its message's position in `messages`. A message that
+    /// fails or times out is logged and left out.
     pub(crate) fn sign_until(
         &self,
         slot: Slot,
@@ -148,8 +155,10 @@ impl<N: Node> Client<N> {
         Ok(self.sign_order(duty.slot, order).map(by_key).boxed())
     }
 
-    /// Returns the signer's deadline for a duty, normally the end of its slot. An attestation still earns rewards after its slot, so its
-    /// deadline is always at least half a slot from now.
+    /// Returns the signer's deadline for a duty.
+    ///
+    /// For a block, the deadline is the end of its slot. An attestation still earns rewards after its slot. So its deadline is the end of
+    /// the slot or half a slot from now, whichever is later.
     fn deadline_of(&self, duty: DutyId) -> Instant {
         let half_slot = Duration::from_millis(self.parts.spec.slot_duration_ms / 2);
         match duty.kind {

@@ -116,7 +116,10 @@ fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
     duties.filter(|duty| client.has_share(&own, &duty.pubkey)).collect()
 }
 
-/// Returns the head for the sync committee members to sign, which the node chooses for the cluster.
+/// Returns the block root that the sync committee members sign in `slot`.
+///
+/// This is normally the local head. But partial signatures only combine for the same root, so if the cluster's nodes have different heads,
+/// the Phalanx node may pick a peer's head.
 async fn choose_head<N: Node>(client: &Client<N>, slot: Slot) -> Result<Root, Failure> {
     client.until_head(slot, client.parts.spec.sync_message_due_ns(slot)).await;
     let local = client.verified_head(slot).await?;
@@ -138,7 +141,8 @@ async fn sign_head<N: Node>(client: &Client<N>, slot: Slot, head: Root, duties: 
     submit_batches(slot, signed, message, |messages| client.parts.node.submit_sync_messages(messages)).await;
 }
 
-/// Contributes for every subcommittee in which a validator was selected, when contributions are due.
+/// Waits until sync committee contributions are due, and then fetches, signs and submits one for each subcommittee in `selected`.
+/// `selected` lists the validators that were chosen as each subcommittee's aggregators.
 async fn contribute<N: Node>(
     client: &Client<N>,
     slot: Slot,

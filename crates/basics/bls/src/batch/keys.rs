@@ -41,6 +41,9 @@ pub fn decode_keys(keys: &[[u8; 48]], seed: [u8; 32]) -> Vec<Result<PublicKey, E
 }
 
 /// Whether all points are in the subgroup and none is the identity. The points must be on the curve.
+///
+/// A long list gets a faster, randomised check, which misses a bad point with probability at most 2⁻⁶⁴. `coefficients` supplies the
+/// randomness, and must be unpredictable to an attacker.
 pub(super) fn are_all_nonzero_in_subgroup(
     points: &[blst_p1_affine],
     coefficients: &mut Coefficients,

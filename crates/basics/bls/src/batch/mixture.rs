@@ -12,10 +12,13 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// Batch verification multiplies each signature by a random scalar. This is the number base in which those scalars are written.
+/// The number base of the random scalars that multiply the signatures in batch verification.
 ///
-/// Instead of a subgroup check per signature, the batch needs one per digit of the scalars. Each check misses a bad signature with
-/// probability at most 1/13. A larger base would not improve on that, because 13 is the smallest prime factor of the G2 cofactor.
+/// Each scalar has 18 digits. For each digit position, the signatures are added up with their digits as weights, and the sum gets a
+/// subgroup check. So a batch of any size needs only 18 checks.
+///
+/// One check misses a signature outside the subgroup with probability at most 1/13. A larger base would not lower that bound, because 13 is
+/// the smallest prime factor of the G2 cofactor.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -78,10 +81,10 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Returns a weighted sum of `signatures`, so that one subgroup check can cover the whole batch.
+/// Returns the sum of `signatures`, each weighted by one digit of its random scalar in `factors`: the digit at position `place`.
 ///
-/// Each signature has a random scalar in `factors`, stored as base-13 digits. The signature's weight is that scalar's digit at index
-/// `place`.
+/// The scalars have 18 digits, so a batch has 18 such sums. A subgroup check on each sum replaces the subgroup checks on the individual
+/// signatures.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

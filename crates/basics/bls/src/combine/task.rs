@@ -125,8 +125,10 @@ impl<'a> Task<'a> {
         shares
     }
 
-    /// Returns one curve point per share: the share's first partial signature that has this `status`. Panics if a share has no such
-    /// signature.
+    /// Returns one partial signature for each of `shares`, as a curve point.
+    ///
+    /// The caller may have supplied several signatures for one share, some of them invalid. This picks the first in `self.partials` whose
+    /// verification status is `status`. Panics if a share has none.
     fn points(&self, shares: &[ShareIndex], status: PartialStatus) -> Vec<blst_p2_affine> {
         let mut points: Vec<blst_p2_affine> = Vec::new();
         for share in shares {

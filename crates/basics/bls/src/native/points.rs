@@ -59,7 +59,7 @@ pub(crate) trait Curve {
 /// The group of public keys.
 pub(crate) enum G1 {}
 
-/// The group of signatures.
+/// The BLS12-381 curve group G2. Every signature is a point in this group.
 pub(crate) enum G2 {}
 
 impl Curve for G1 {
@@ -192,8 +192,10 @@ fn divide_by_three(point: &blst_p2) -> blst_p2 {
     psi(&psi(&sum(&psi(&multiple), &multiple)))
 }
 
-/// Multiplies a point by ([`Z`] + 1)/3 with an addition chain. The chain needs only eleven additions, because the factor repeats the byte
-/// 0x55.
+/// Multiplies `point` by the constant 0x4600_5555_5555_aaab. The constant is (z + 1)/3, where z is the absolute value of the BLS12-381
+/// curve parameter.
+///
+/// Apart from doublings, the multiplication takes only eleven additions, because 0x55·`point` is computed once and reused.
 fn multiply_by_addition_chain(point: &blst_p2) -> blst_p2 {
     const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
     let shifted = |start: &blst_p2, bits: u32| (0..bits).fold(*start, |multiple, _| G2::double(&multiple));

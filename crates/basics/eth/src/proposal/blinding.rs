@@ -1,5 +1,7 @@
-//! Blinds a locally built block by removing its payload and blobs. The blinded block has the same signature as the full block, so only the
-//! node whose beacon node built the block needs to hold them.
+//! Blinds a block that a cluster node's own beacon node has built, by removing the payload and blobs.
+//!
+//! A signature over the blinded block is also valid for the full block. So the other nodes can sign without receiving the payload and
+//! blobs.
 
 use super::envelope::{append, offsets};
 use super::{OwnPayload, Proposal, payload};
@@ -39,8 +41,8 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// Returns a copy of this locally built block without its payload and blobs. The copy has `is_payload_held` set, which means that a
-    /// cluster node has the payload, rather than an external builder.
+    /// Returns a blinded copy of this block, meaning a copy without the execution payload and blobs. The copy has `is_payload_held` set,
+    /// which distinguishes it from a builder's blinded block.
     ///
     /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the number of blobs or
     /// proofs does not fit the commitments. Blinding would hide such a defect from the nodes that validate the block.
@@ -65,12 +67,14 @@ impl Proposal {
         blinded.ok()
     }
 
-    /// Decodes a locally built block that a cluster node sent without its execution payload. That node keeps ("holds") the payload. `ssz`
-    /// and `summary` are the outputs of [`Proposal::to_ssz`] and [`Proposal::envelope_summary`].
+    /// Decodes a blinded block whose execution payload is held by the cluster node that built the block.
+    ///
+    /// A Gloas block does not reveal its payload envelope's root, its fee recipient or whether it has transactions. The sender supplies
+    /// those facts in `summary`.
     ///
     /// # Errors
-    /// The bytes are invalid, a Gloas block commits to an external builder's payload, or `summary` does not match the fork. `summary` must
-    /// be `Some` from Gloas on, and `None` before.
+    /// Fails if `ssz` is invalid, or if a Gloas block commits to an external builder's payload. Also fails if `summary` is `None` from
+    /// Gloas on, or `Some` before Gloas.
     pub fn from_held_ssz(
         preset: Preset,
         fork: Fork,
@@ -116,8 +120,10 @@ impl Proposal {
             .filter(|whole| self.is_blinded_form_of(whole))
     }
 
-    /// True if a cluster node built this block locally, blinded it, and kept the payload and blobs itself. False for a full block, and for
-    /// a blinded block from an external builder.
+    /// True if this is a blinded block whose payload and blobs are held by a node of the cluster, which may be this node or a peer. The
+    /// holder is the node whose beacon node built the block.
+    ///
+    /// False for a full block, and for a blinded block from an external builder.
     pub fn is_payload_held(&self) -> bool {
         self.is_payload_held
     }
@@ -132,11 +138,12 @@ impl Proposal {
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Returns true if `self` is the full block `whole` with its payload removed by `Proposal::blind`. False if an external builder
-    /// supplied `self`, because no cluster node holds that payload.
+    /// Returns true if `self` is what `Proposal::blind` makes of the full proposal `whole`. Always false if `self` came from an external
+    /// builder.
     ///
-    /// The block roots must match. From Gloas on, the payload is not part of the block, so the payload envelopes must match too: in root,
-    /// fee recipient, and whether they have transactions.
+    /// Before Gloas, comparing the block roots is enough. From Gloas on, the payload is in a separate envelope, and blinding replaces the
+    /// envelope with a summary: its root, its fee recipient, and whether it has transactions. The summary in `self` must then also match
+    /// the envelope in `whole`.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -11,7 +11,7 @@ pub(super) struct Layout {
     /// Validates a proposal's SSZ, and extracts the fields that the node inspects before it signs, such as the header and the fee
     /// recipient.
     pub(super) decode: fn(&[u8]) -> Result<ProposalParts, DecodeError>,
-    /// Converts an unsigned proposal from JSON to SSZ, and extracts its fields.
+    /// Parses an unsigned proposal from JSON. Returns its SSZ bytes and a summary of the block, such as the header and the fee recipient.
     pub(super) from_json: fn(&[u8]) -> Result<Checked, DecodeError>,
     /// Converts an unsigned proposal from SSZ to JSON.
     pub(super) to_json: fn(&[u8]) -> Result<Vec<u8>, DecodeError>,
@@ -25,7 +25,7 @@ pub(super) struct Layout {
 pub(super) type Checked = (Vec<u8>, ProposalParts);
 
 impl Layout {
-    /// Returns the function table for the full or blinded container of a fork and preset.
+    /// Returns the functions that decode and encode a block proposal of the given fork and preset, either full or blinded.
     pub(super) fn find(form: Form) -> Result<Layout, DecodeError> {
         let Form { preset, fork, blinded } = form;
         Ok(match (fork.blocks()?, preset, blinded) {

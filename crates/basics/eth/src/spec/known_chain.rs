@@ -8,10 +8,10 @@ use crate::{Epoch, FAR_FUTURE_EPOCH};
 /// The maximum number of scheduled forks that are remembered per beacon node. A real beacon node schedules only a few per year.
 const ANNOUNCEMENTS: usize = 16;
 
-/// A chain's constants and fork schedule as this node knows them, either built in or stored on disk.
+/// This node's own record of the chain's constants and fork schedule, either built in or stored on disk.
 ///
-/// Beacon nodes can update the fork schedule only after the latest known finalized epoch, `settled`. A beacon node's configuration is
-/// rejected if it has other constants, or other forks up to that epoch.
+/// Beacon nodes may add, move or cancel forks whose epoch is later than `settled`, a finalized epoch. Everything else is fixed. A beacon
+/// node's configuration is rejected if it differs in a constant, or in a fork up to `settled`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownChain {
     /// The chain configuration that this node used most recently. Forks scheduled after the finalized epoch `self.settled` may still be
@@ -22,8 +22,11 @@ pub struct KnownChain {
     /// Using the current epoch would be too strict. If a beacon node is upgraded only after a fork has activated, it starts to report a new
     /// fork with a past epoch. This node must still be able to accept that fork.
     pub settled: Epoch,
-    /// The forks that each of this node's beacon nodes has scheduled, excluding backup beacon nodes. Covers only forks after the finalized
-    /// epoch `self.settled`. Each beacon node's entries are in the order in which it last reported them.
+    /// The forks after the epoch `self.settled` that this node's beacon nodes have scheduled, including forks that were later withdrawn.
+    /// Backup beacon nodes are left out.
+    ///
+    /// There is one entry per beacon node, fork and activation epoch. Among one beacon node's entries, the most recently reported come
+    /// last.
     pub announcements: Vec<Announcement>,
 }
 
@@ -90,14 +93,15 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses one of the beacon nodes' chain configurations for the current epoch, `present`. Call [`record_forks`](Self::record_forks)
-    /// first, to detect cancelled or rescheduled forks.
+    /// Chooses a chain configuration from those that the beacon nodes report in the current epoch, `present`. Call
+    /// [`record_forks`](Self::record_forks) first, so that cancelled and moved forks are known.
     ///
-    /// `names` lists the primary beacon nodes, without fallbacks, in order of preference. `main[i]` is the configuration from `names[i]`,
-    /// or `None` if it did not respond.
+    /// `names` lists the main beacon nodes in order of preference. `main[i]` is the configuration from `names[i]`, or `None` if that beacon
+    /// node did not respond.
     ///
-    /// A configuration is ignored if it belongs to another chain, or has a fork at an epoch for which that fork is no longer planned.
-    /// [`KnownChain::follow_at_start`] chooses among the rest. Returns `None` if none is left.
+    /// A configuration is ignored if it belongs to another chain. It is also ignored if it schedules a fork that the first beacon node, or
+    /// a majority of `names`, has cancelled or moved. [`KnownChain::follow_at_start`] chooses among the rest. Returns `None` if none is
+    /// left.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -105,11 +109,11 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// Whether the chain configuration `spec` is outdated, because it has a fork that beacon nodes once scheduled and have since cancelled
-    /// or moved.
+    /// Returns true if `spec` still schedules a fork that has been cancelled or moved. `names` lists the main beacon nodes in order of
+    /// preference.
     ///
-    /// `names` lists this node's main beacon nodes in order of preference. The first of them, or a majority, must have withdrawn the fork.
-    /// A minority of the others may just have been downgraded.
+    /// A beacon node that drops a fork from its schedule may just have been downgraded. So the fork counts as cancelled or moved only if
+    /// the most preferred beacon node has dropped it, or if a majority of `names` have.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -133,15 +137,15 @@ impl KnownChain {
         self.spec.require_same(reported, self.settled)
     }
 
-    /// Chooses the chain configuration to use in the current epoch, `present`. `main` holds the configurations of the beacon nodes that are
-    /// trusted to announce forks, in order of preference, with `None` for one that did not respond.
+    /// Chooses the chain configuration that replaces the stored one, `self.spec`, in the current epoch, `present`. `main` has each main
+    /// beacon node's configuration in order of preference, or `None` if that beacon node did not respond.
     ///
-    /// Ignores configurations that differ from this chain in their constants or finalized forks (see `admit`), and returns `None` if that
-    /// leaves none. Otherwise:
+    /// 1. Ignore the configurations whose constants or finalized forks differ from the stored ones. Return `None` if none is left.
+    /// 2. Take the first configuration that also matches the stored forks up to `present`. Failing that, take the first one left.
+    /// 3. Switch to a later configuration if it has the same forks plus a future one, because beacon nodes are upgraded one at a time.
     ///
-    /// - For forks up to `present`, keeps the schedule in `self.spec` if any beacon node agrees with it. If none does, follows the most
-    ///   preferred beacon node.
-    /// - For future forks, prefers a schedule that has a fork over one that omits it, because beacon nodes are upgraded one at a time.
+    /// A beacon node that did not respond may be the only one that knows of a future fork. So if a response is missing, and the chosen
+    /// schedule differs from the stored one only by omitting future forks, the stored schedule is kept.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
         let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
@@ -157,12 +161,14 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Chooses the chain configuration to use at startup, in the epoch `present`. `main` holds each beacon node's configuration, if known,
-    /// with the preferred one first. Returns `None` if none of them matches this chain.
+    /// Like `follow`, chooses the chain configuration for the current epoch, `present`, but allows for a fork that activated while this
+    /// node was stopped. `main` has the main beacon nodes' configurations in order of preference. Returns `None` if none has the stored
+    /// constants and finalized forks.
     ///
-    /// The stored fork schedule may lack a fork that activated while the node was stopped. So if the preferred beacon node has all the
-    /// stored forks plus one that this release supports, its schedule wins. Otherwise `KnownChain::follow` decides, which keeps the stored
-    /// schedule of past forks as long as any beacon node agrees with it.
+    /// `follow` prefers a beacon node that agrees with the stored past forks. After a missed fork, that would be an outdated beacon node.
+    /// So if the first beacon node has all the stored forks and more, its schedule is treated as the stored one.
+    ///
+    /// If that schedule has an active fork that this release does not know, the result is simply that of `follow`.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -176,19 +182,23 @@ impl KnownChain {
         }
     }
 
-    /// Makes the fork schedule permanent up to the epoch `finalized`, or the current epoch, `present`, if that is earlier. From then on, a
-    /// beacon node that reports different forks for those epochs is rejected.
+    /// Makes the fork schedule permanent up to the epoch `finalized`. From then on, a beacon node that reports different forks for those
+    /// epochs is rejected.
     ///
-    /// If the schedule has a fork that this release does not support, only the epochs before that fork become permanent. A later release
-    /// can then still learn the fork from the beacon nodes.
+    /// `finalized` comes from beacon nodes, so it is capped at the current epoch, `present`.
+    ///
+    /// The permanent part also ends before any fork that this Phalanx release does not know. Otherwise, once Phalanx is upgraded to support
+    /// that fork, it would reject the beacon nodes that report the fork.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));
     }
 }
 
-/// Returns a copy of `reported` with the fork schedule of `known`. The in-slot deadlines that Gloas introduces, such as `payload_due_bps`,
-/// also come from `known`.
+/// Returns the configuration that a beacon node has `reported`, but with the fork schedule that this node already has in `known`. This
+/// keeps a scheduled fork that the beacon node has not heard of.
+///
+/// The deadlines that Gloas introduces, such as `payload_due_bps`, also come from `known`.
 fn with_forks_of(known: &Spec, reported: &Spec) -> Spec {
     Spec {
         forks: known.forks.clone(),

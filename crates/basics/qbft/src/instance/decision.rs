@@ -22,7 +22,10 @@ impl Instance {
         Ok(())
     }
 
-    /// Stops the timer and decides once there is a quorum of COMMITs for one value in any single round (algorithm 2:8–10).
+    /// Decides a value if a quorum of nodes has sent COMMITs for that value in the same round, which need not be the current round. Returns
+    /// true if it decided.
+    ///
+    /// See the IBFT paper, algorithm 2, lines 8–10.
     pub(super) fn upon_quorum_of_commits(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(Proof { round, value, .. }) = self.proof else {
             return false;
@@ -31,8 +34,10 @@ impl Instance {
         true
     }
 
-    /// Adopts the value that a peer has decided. The round of that decision is unknown, so `Output::Decide` carries this node's current
-    /// round instead.
+    /// Decides `value` without a quorum of COMMITs. The caller must know that an honest peer has decided `value`, for example from the
+    /// peers' partial signatures.
+    ///
+    /// Without the COMMITs, this node cannot tell in which round the peer decided. So `Output::Decide` carries this node's current round.
     pub(super) fn follow(&mut self, value: Hash, out: &mut Vec<Output>) {
         if self.started && !self.decided {
             self.decide(value, self.round, out);

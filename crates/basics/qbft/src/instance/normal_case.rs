@@ -21,12 +21,13 @@ impl Instance {
         }
     }
 
-    /// Handles a justified PRE_PREPARE from the leader (IBFT paper, algorithm 2, lines 1–2).
+    /// Acts on the leader's justified PRE_PREPARE (IBFT paper, algorithm 2, lines 1–2). Returns false if there is no new one to act on.
     ///
-    /// A proposal for the current round doubles that round's timeout, to leave time for voting. For example, a round that would end 3 s
-    /// after the duty is due then ends after 6 s. A proposal for a later round moves this node to that round, with the normal deadline.
+    /// A proposal for the current round extends that round, to leave time for voting. The time from when the duty was due to the round's
+    /// end is doubled, so a deadline at 3 s moves to 6 s. A proposal for a later round moves this node to that round, with the normal
+    /// deadline.
     ///
-    /// This also asks the caller to validate the value, once per value. The PREPARE waits for the result.
+    /// The caller is then asked to validate the value, once per value. This node's PREPARE waits for the result.
     pub(super) fn upon_justified_pre_prepare(&mut self, out: &mut Vec<Output>) -> bool {
         let current = self.round;
         let Some(proposal) = self.proposal.as_mut().filter(|p| !p.considered && p.round >= current) else {
@@ -46,14 +47,14 @@ impl Instance {
         true
     }
 
-    /// Broadcasts one round 1 PREPARE for this node's own value, without waiting for a leader's proposal. Applies only if the caller has
-    /// set that value with `Input::PrepareOwn`, and has accepted it as valid.
+    /// Broadcasts a round 1 PREPARE for this node's own value, without waiting for a leader's proposal. Returns true if the PREPARE was
+    /// sent. The caller must first have set the value with `Input::PrepareOwn`, and accepted it as valid.
     ///
-    /// Nodes may then PREPARE different values. That is safe, because a Byzantine leader can cause the same situation, and QBFT tolerates
-    /// it.
+    /// Nodes may then PREPARE different values. That is safe, because QBFT already tolerates a Byzantine leader that proposes a different
+    /// value to each node.
     ///
-    /// Later rounds must wait for a leader's proposal. The ROUND_CHANGEs attached to that proposal prove that no earlier round has decided
-    /// another value.
+    /// Only round 1 can do without a proposal, because it has no earlier round. A later round needs the ROUND_CHANGEs attached to the
+    /// proposal, as proof that no earlier round has decided another value.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
         if self.round != round {

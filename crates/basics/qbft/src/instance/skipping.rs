@@ -58,8 +58,10 @@ impl Instance {
         true
     }
 
-    /// Sends the proof of the decision (a quorum of COMMITs) to peers that may have missed it. These are the peers that have already asked
-    /// to move to a round after `decided`, with a ROUND_CHANGE or with a request to end a round early (SKIP).
+    /// Sends the proof of the decision (a quorum of COMMITs) to peers that may have missed it. `decided` is the round that reached the
+    /// decision.
+    ///
+    /// A peer may have missed the decision if it has asked for a later round. Both a ROUND_CHANGE and a SKIP message count as asking.
     pub(super) fn resend_to_skippers_after(&mut self, decided: Round, out: &mut Vec<Output>) {
         for (peer, wish) in (0..=u8::MAX).map(PeerIndex).zip(self.wishes.clone()) {
             if peer != self.me && wish > decided && self.resends.grant(peer, wish) {

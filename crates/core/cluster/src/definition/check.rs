@@ -20,7 +20,7 @@ pub enum DefinitionCheck {
     /// Checks that the signing threshold is safe, and at most the number of nodes. It is safe if any two groups of `threshold` nodes share
     /// an honest node, which will not sign two conflicting messages.
     Threshold,
-    /// Every validator has a fee recipient and a withdrawal address, and none is mistyped.
+    /// Every validator has a non-zero fee recipient and withdrawal address. Each mixed-case address has a valid EIP-55 checksum.
     Addresses,
     /// The deposits are enough to activate a validator.
     Deposits,

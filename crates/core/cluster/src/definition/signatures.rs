@@ -35,8 +35,8 @@ impl Definition {
     /// Rejects signatures of smart-contract wallets, which only an execution node can verify.
     ///
     /// # Errors
-    /// [`Error::WalletSignature`]: a signature is missing or by another key. [`Error::UnknownNetwork`]: the network is unknown, so the
-    /// chain ID that the signatures cover is too.
+    /// [`Error::WalletSignature`] if a signature is missing or was made by another key. [`Error::UnknownNetwork`] if the network is
+    /// unknown, because checking a signature needs the network's chain ID.
     pub fn check_signatures(&self) -> Result<(), Error> {
         let claims = self.wallet_claims();
         if claims.is_empty() {

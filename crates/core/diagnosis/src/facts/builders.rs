@@ -21,14 +21,18 @@ pub struct BuilderStatus {
     pub has_own_setting: bool,
     /// True if this node requests only locally built blocks.
     pub is_off: bool,
-    /// Whether each peer uses builders. A peer that leaves `builder-api` unset enables builders once most operators have set it to `true`.
-    /// Omits peers that have not reported yet.
+    /// Whether each peer actually uses builders. Omits peers that have not reported yet.
+    ///
+    /// This can differ from the peer's `builder-api` setting. A peer that leaves the setting unset uses builders once more than half of all
+    /// operators have set it to `true`.
     pub peers: BTreeMap<PeerIndex, bool>,
 }
 
 impl BuilderStatus {
-    /// Returns true if most peers use builders, but this node does not because its `builder-api` is unset. `peers` is the number of peers.
-    /// Returns `None` until enough of them have reported.
+    /// Returns `Some(true)` if more than half of this node's peers use builders, but this node does not because its `builder-api` is unset.
+    /// `peers` is the number of other nodes in the cluster, whether or not they have reported.
+    ///
+    /// Returns `None` while the result still depends on peers that have not reported.
     pub(crate) fn is_left_out(&self, peers: usize) -> Option<bool> {
         let using = self.peers.values().filter(|is_on| **is_on).count();
         let not_using = self.peers.len() - using;

@@ -13,8 +13,9 @@ pub struct Isolation {
     /// True if all of this node's main (non-backup) beacon nodes are isolated. A beacon node is isolated if it has zero peers and is behind
     /// or syncing.
     pub covers_all_main: bool,
-    /// True if the cluster's beacon nodes disagree on checkpoints only because some of this node's are isolated, so there is no real chain
-    /// split. A beacon node is isolated if it has no peers and is behind or syncing.
+    /// True if isolated beacon nodes fully explain why the cluster's beacon nodes disagree on checkpoints, so there is no real chain split.
+    ///
+    /// Only this node's own beacon nodes are considered. A beacon node is isolated if it has no peers and is behind or syncing.
     pub explains_split: bool,
 }
 

@@ -8,8 +8,10 @@ use crate::validator_status::{Stage, ValidatorSummary};
 /// The problems and pending deposits of a cluster's Lido validators. The default value describes a cluster without any.
 #[derive(Clone, Debug, Default)]
 pub struct LidoFacts {
-    /// The Lido validators whose fee recipient is not Lido's execution layer rewards vault, as Lido requires. Ignores slashed and exited
-    /// validators, since they propose no more blocks.
+    /// The Lido validators that have the wrong fee recipient, or `None` if there are none. Lido requires the fees to go to its execution
+    /// layer rewards vault.
+    ///
+    /// Slashed and exited validators are ignored, because they propose no more blocks.
     pub wrong_fees: Option<WrongFees>,
     /// How many validators that withdraw to a Lido vault are awaiting a deposit.
     pub unfunded: usize,

@@ -13,8 +13,10 @@ pub struct BookedBlock {
     pub miss: Option<Miss>,
 }
 
-/// A payment that a builder promised in its bid but failed to make. It is reported only while the cluster is still configured to count that
-/// builder's promised payments, which the chain does not enforce.
+/// A payment that a builder promised in its bid but failed to make.
+///
+/// The chain does not enforce such promises, so the cluster's configuration says how far to trust each builder's promises when bids are
+/// compared. A broken promise is reported only while that builder is still trusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
     /// The slot of the underpaid block.

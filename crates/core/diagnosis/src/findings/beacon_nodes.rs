@@ -128,8 +128,8 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
 
 /// Returns a finding if the beacon nodes reject the doppelganger check's liveness requests.
 ///
-/// Without liveness data, the check can end only when this node sees enough peers attest. So the finding is a warning if enough nodes can
-/// sign, and a failure otherwise.
+/// Without liveness data, the check ends only when enough peers sign attestations, which shows that the cluster is already using the keys.
+/// If enough peers are able to sign, that should happen soon, so the finding is a warning. Otherwise the finding is a failure.
 pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let advice = liveness_rejected(facts)?;
     let (level, consequence) = if nodes.able >= facts.needed {

@@ -118,8 +118,9 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
 
 /// Returns a warning if most peers use builders, but this node does not because its `builder-api` is unset.
 ///
-/// With that option unset, a node uses builders only if most operators have explicitly set `builder-api = true`. Most peers can be using
-/// builders without that being the case, and the operator might otherwise never notice.
+/// With the option unset, a node enables builders only once more than half of all operators have set `builder-api = true`. In a cluster of
+/// four, two peers with that setting are most of this node's peers, but only half of the operators. This node then goes without builders,
+/// which its operator might never notice.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.
@@ -133,7 +134,9 @@ pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     Some(Finding::new(Subject::BuilderSetting, Level::Poor, title, consequence, step))
 }
 
-/// How many signatures succeeded, and how many were expected. Duties whose outcome is unknown do not count.
+/// Returns how many of the cluster's signed messages, such as attestations, succeeded and how many were due, summed over `tallies`.
+///
+/// A message succeeded if it was published and is not known to be missing from the chain. Tallies whose outcome is unknown are skipped.
 pub(crate) fn sum(tallies: &[Tally]) -> (usize, usize) {
     tallies
         .iter()

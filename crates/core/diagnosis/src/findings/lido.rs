@@ -1,4 +1,5 @@
-//! Builds the operator's warnings about validators that withdraw to Lido: a wrong fee recipient, or a deposit that is still outstanding.
+//! Builds the operator's warnings about validators that withdraw to Lido. One warning is for a wrong fee recipient. The other is for
+//! validators that Lido has not funded yet, and tells the operator not to make the deposit themselves.
 
 use cluster::words::count;
 

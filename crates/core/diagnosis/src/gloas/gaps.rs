@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// their peers, so they must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// A beacon node in any role: main, fallback, or spare (used only while too few others are usable).
+    /// Any of the node's beacon nodes, including its backup ones.
     BeaconNode = 0,
     /// An external validator client.
     ValidatorClient = 1,
@@ -106,16 +106,16 @@ pub enum Gap {
     /// The public keys that the cluster lists for this builder could not be checked, because the beacon nodes returned no usable list of
     /// on-chain builders. Holds the builder's name.
     BuilderKeysUnusable(String),
-    /// This node has no execution client configured for checking builder payments. It needs one because the cluster accepts bids that
-    /// include a payment which the chain does not enforce, so the builder might not pay.
+    /// The cluster trusts some builders' promised payments, but this node has no execution client configured. The chain does not enforce
+    /// such a promise, so the node needs an execution client to check afterwards that the payment arrived.
     NoExecutionClient,
     /// The node cannot use its execution client to check that builders make the payments promised in their bids. The fields are the
     /// client's address, for display, and the reason.
     ExecutionClient(String, ExecutionProblem),
 }
 
-/// The response to an inconclusive test request. The node sends such requests to find out whether a service, such as a beacon node or
-/// remote signer, supports Gloas.
+/// What came back from a test for Gloas support, when the outcome showed neither support nor the lack of it. The tested service is, for
+/// example, a beacon node or a remote signer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TestResponse {
@@ -168,15 +168,18 @@ impl Gap {
         }
     }
 
-    /// Returns true if this Gloas readiness problem may be a false alarm. That applies only if a beacon node rejected a test request with
-    /// an empty list of proposer preferences, which it may do even if it supports Gloas. Such a result raises no alert, because the
-    /// operator could do nothing to fix it.
+    /// Returns true if this Gloas readiness problem may be a false alarm.
+    ///
+    /// There is one such case. The node tests a beacon node by sending it an empty list of proposer preferences. A beacon node may reject
+    /// the empty list even though it supports Gloas. The operator could do nothing about that, so the rejection raises no alert.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }
 
-    /// Returns true if `other` would tell the operator nothing new: it is the same Gloas readiness problem, or the same signer refusing a
-    /// subset of the same message types.
+    /// Returns true if reporting `other` after `self` would tell the operator nothing new.
+    ///
+    /// Normally the two gaps must be equal. But a gap can list the message types that a remote signer refuses. For the same signer, `self`
+    /// then covers `other` if `self` lists every type that `other` lists.
     pub(crate) fn covers(&self, other: &Gap) -> bool {
         match (self, other) {
             (Gap::SignerRefuses(name, kinds), Gap::SignerRefuses(other_name, others)) => {

@@ -17,17 +17,17 @@ const PEERLESS_SLOTS: i64 = 6;
 const FAR_BEHIND_SLOTS: u64 = 320;
 
 impl Observations {
-    /// Whether the node is ready now.
+    /// Returns `Readiness::Ready` if the node can do its duties now, or else the reason why it cannot.
     pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
         self.assess_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
     /// Returns whether the node could perform the duties of all the cluster's validators if they were deposited now. `validators` is their
-    /// number.
+    /// number. The node must be ready, and have a key share and a signer for every validator.
     ///
-    /// The node must be ready, and have a key share and a signer for every validator. The wait before signing that follows a restart is
-    /// ignored, because it ends before a new validator can activate. The exception is when peers have not confirmed the node's clock, since
-    /// that wait might then never end.
+    /// After a restart, a node delays signing while it checks its slashing protection database with its peers. That delay is ignored here,
+    /// because it ends before a new validator can activate. But the check cannot end until peers have confirmed the current time. While
+    /// that confirmation is missing, the result is `Some(false)`.
     ///
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. The node cannot check that client
     /// until a validator is active.
@@ -140,11 +140,11 @@ impl Observations {
         }
     }
 
-    /// Returns whether the node is ready to sign, or else the main reason why not. Expired key shares come first, and a root cause takes
-    /// precedence over the problems that it leads to.
+    /// Returns whether the node is ready to sign, or else the main reason why not. Expired key shares outrank all other reasons, and a root
+    /// cause outranks the problems that it leads to.
     ///
-    /// `is_unwitnessed` is true if the node should count as not ready because it has yet to confirm that its slashing DB was not rolled
-    /// back.
+    /// Pass true for `is_unwitnessed` to count the node as not ready because its peers have yet to confirm its slashing protection database
+    /// after a restart. The caller decides, because that wait is normally short and matters only for duties that are due now.
     fn assess_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::gloas::{Gap, Grade};
 
-/// One of the node's Gloas readiness tests, ordered by the cost of failing it, costliest first. Each `usize` is an index into the node's
-/// list of remote signers or beacon nodes.
+/// A test of whether one part of the node's setup, such as a remote signer, is ready for the Gloas fork.
+///
+/// The variants are ordered by how much a failure would cost the validators, costliest first. Each `usize` is an index into the node's list
+/// of remote signers or beacon nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GloasTest {
     /// Tests whether the remote signer with this index supports all Gloas message types.

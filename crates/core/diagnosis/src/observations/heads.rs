@@ -1,10 +1,15 @@
-//! Tracks whether new blocks reach this node before it has to attest. Every slot provides a sample, even with only one validator.
+//! Tracks whether new blocks reach this node before the attestation deadline.
+//!
+//! Blocks are timed in every slot, whether or not the cluster attests in that slot. So even a cluster with one validator, which attests
+//! once an epoch, gets enough measurements.
 
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// How many of the latest 32 blocks must have arrived late for the node to report late blocks. The report clears once fewer than half that
-/// many were late. A few blocks are always late for the whole network.
+/// How many of the latest 32 blocks must have arrived after the attestation deadline for the node to report late blocks. The bar is high,
+/// because a few blocks are always late for the whole network.
+///
+/// The report clears once the count falls below half of this constant, that is, below 8.
 const OFTEN_LATE: u32 = 16;
 
 /// Tracks which of the latest blocks arrived late. A block's arrival time is when the first of this node's beacon nodes had it.

@@ -6,8 +6,10 @@ use std::collections::{BTreeSet, VecDeque};
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// How many of the latest outages (periods without a quorum of connected nodes) are remembered. A duty that was missed in a forgotten
-/// outage is blamed on the step that failed, such as consensus or signing.
+/// How many of the latest outages are remembered. An outage is a period without a quorum of connected nodes.
+///
+/// The node's status names an outage as the cause of any duty that was missed during it. Once the outage is forgotten, the status names the
+/// step at which the duty stopped instead, such as consensus or signing.
 const KEPT: usize = 16;
 
 /// How many of the latest outage slots are remembered, meaning slots in which too few nodes were able to sign. They serve only to explain

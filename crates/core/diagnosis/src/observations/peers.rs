@@ -16,8 +16,8 @@ const MAX_REORDERING_NS: i64 = 10_000_000_000;
 /// What each peer last reported about itself, such as its cluster lock hash, ability to sign and nickname. Each new connection requests a
 /// new report.
 ///
-/// A report is kept when the peer disconnects. The event for an old connection closing may arrive late, and must not erase the new
-/// connection's report.
+/// A report is kept when the peer disconnects, because this node may learn of a disconnection only after the peer has reconnected. Deleting
+/// the report at that point would lose the new one.
 #[derive(Debug, Default)]
 pub struct PeerReports(BTreeMap<PeerIndex, (PeerReport, Details)>);
 
@@ -47,7 +47,8 @@ pub(crate) struct Shutdown {
 pub(crate) struct PeerReport {
     /// The hash of the peer's cluster lock, or zero if the value that the peer sent was not 32 bytes long.
     pub(crate) lock_hash: Root,
-    /// Whether the peer can perform its duties for all validators in its lock. Charon and older releases do not report this.
+    /// Whether the peer reports that it is ready to sign, and has a key share and a signer for every validator in its cluster lock. `None`
+    /// if the peer does not say, as with Charon and older Phalanx releases.
     pub(crate) is_able: Option<bool>,
     /// Whether the peer can sign the next duty. Charon and releases up to 0.7.0 do not report this.
     pub(crate) ability: Option<Ability>,
@@ -59,8 +60,8 @@ pub(crate) struct PeerReport {
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
-    /// The latest slot in which the peer failed to sign, for a cause that its operator has since marked as fixed with `phalanx status
-    /// --dismiss`. This node then stops warning about that failure of the peer.
+    /// The slot of the latest signing failure that the peer's operator has marked as fixed, with `phalanx status --dismiss`. This node
+    /// stops warning about the peer's signing failures up to and including that slot.
     pub(crate) repaired_slot: Option<Slot>,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,

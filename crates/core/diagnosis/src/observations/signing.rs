@@ -1,4 +1,5 @@
-//! Detects validators for which no signer or validator client is signing with this node's key shares.
+//! Detects validators whose attestations this node should have signed, but did not. The fault then lies with the node's signer or validator
+//! client, which may be down or lack the key share.
 
 use std::collections::BTreeMap;
 

@@ -49,7 +49,7 @@ pub struct Responses {
     pub spec: Spec,
     /// The beacon node's self-reported health, or why the request failed.
     pub health: Result<Health, String>,
-    /// Whether the beacon node returned this epoch's proposer duties, or why the request failed.
+    /// The result of asking the beacon node for the current epoch's proposer duties. `Err` says why the request failed.
     pub lists_proposers: Result<(), String>,
     /// Whether the beacon node accepts a request large enough for ten blobs. `None` if the test was skipped or inconclusive.
     pub takes_large_requests: Option<bool>,

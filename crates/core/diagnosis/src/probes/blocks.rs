@@ -10,7 +10,8 @@ use crate::status::{Finding, Level};
 
 /// The time that a beacon node is assumed to need to build a block.
 const BUILDING: Duration = Duration::from_millis(500);
-/// A block needs one twelfth of a slot to propagate to the attesters, which is one second on mainnet.
+/// The slot duration divided by this number is the time that a published block needs to reach the attesters: one second on mainnet. The
+/// cluster must publish a block at least that long before the attestation deadline.
 const SPREADING_PART: i64 = 12;
 /// The size in KiB of a large blinded block on mainnet. Used to estimate how long it takes to send a block to the peers.
 const BLINDED_KIB: u64 = 60;
@@ -46,7 +47,8 @@ struct Demands {
 ///
 /// The `String` in `FullBlocks` and `Charon` is a comma-separated list of the operators whose nodes require that mode.
 enum Protocol {
-    /// The node is not running, so its peers' software is unknown.
+    /// The way in which blocks would be sent is unknown. It depends on the peers' software, and this node has to be running to learn what
+    /// they use.
     Unknown,
     Fast,
     FullBlocks(String),
@@ -72,8 +74,8 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
 }
 
 impl Demands {
-    /// The time limit for agreeing on and signing a block, and the typical size of a full block, on mainnet before Gloas. Used when the
-    /// chain's spec is unknown.
+    /// The values for mainnet before Gloas, used when the chain's spec is unknown. Once a block is built, the nodes have 2.5 seconds to
+    /// agree on it and sign it. The size is that of a typical unblinded block with its blobs.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
     fn at(now: u64, spec: &Spec) -> Demands {
@@ -90,11 +92,11 @@ impl Demands {
     }
 }
 
-/// Estimates whether the cluster can agree on a block and sign it in time, and returns a severity and a message. `lines` gives the latency
-/// and bandwidth to the peers, and `demands` the time available and the unblinded block size. `protocol` determines whether blocks are sent
-/// blinded, and how many times.
+/// Estimates whether the cluster can agree on a block and sign it in time, and returns a severity and a message. The estimate is two round
+/// trips to the slowest peer, plus the time to upload the block to every peer.
 ///
-/// The estimate is two round trips to the slowest peer, plus the time to upload the block to every peer.
+/// `lines` has the latency and bandwidth to the peers. `demands` has the time limit and the size of a full block. `protocol` determines the
+/// upload per peer: a blinded block, a full block, or about three full blocks with Charon's protocol.
 fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
         return (

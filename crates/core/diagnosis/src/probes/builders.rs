@@ -38,8 +38,10 @@ pub struct ProbedBuilder {
     pub builder: Builder,
     /// The builder's URL, with secrets removed.
     pub address: String,
-    /// True if `builder.name()` equals the host in the builder's URL. If not, as with a builder behind MEV-Boost, `phalanx check` shows the
-    /// name as well as the URL.
+    /// True if the builder's name equals the host in its URL. If not, `phalanx check` shows the name as well as the URL.
+    ///
+    /// The name is normally the builder's own host name. So the two differ if the URL points to a sidecar such as MEV-Boost, which forwards
+    /// requests to the builder.
     pub is_named_by_host: bool,
     /// The builder's response time, or why the request failed.
     pub response: Result<Duration, String>,
@@ -66,7 +68,12 @@ impl Builders {
         findings
     }
 
-    /// Returns the builders' Gloas readiness grades. A builder that does not respond counts as untested.
+    /// Returns one grade for each problem with the builders' readiness for Gloas. An empty list means that no problem was found.
+    ///
+    /// - `Unmet` if a key configured for a builder is not an active builder's key on chain.
+    /// - `Unknown` if a builder does not respond, or its keys could not be checked.
+    /// - `Unmet` if builders are enabled, but the operators have not decided which ones to use after the fork. A running `node` reports
+    ///   this problem itself, so it is then left out here.
     pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
         let mut grades: Vec<Grade> =
             self.probed.iter().flat_map(|builder| &builder.gloas_gap).map(Gap::grade).collect();

@@ -13,7 +13,8 @@ const BEHIND_SLOTS: u64 = 2;
 /// A beacon node this many slots behind counts as far behind. Empty slots rarely explain such a long gap.
 const FAR_BEHIND_SLOTS: u64 = 5;
 
-/// During this many slots at the start of an epoch, a late block can make the beacon nodes' targets differ.
+/// For this many slots at the start of an epoch, it is only a warning if the beacon nodes report different checkpoints. Later it is an
+/// error. The epoch's first block may just be late, and a beacon node that lacks that block reports a different attestation target.
 const UNSETTLED_SLOTS: u64 = 2;
 
 /// An attestation's source and target checkpoints.
@@ -51,8 +52,8 @@ impl ChainViews {
         findings
     }
 
-    /// Returns false if the head is in the future. One extra slot is allowed, because it may have started while the requests were in
-    /// flight.
+    /// Returns false if the beacon node reports a head block from a future slot. `self.slot` is the slot in which the requests were sent. A
+    /// head in the following slot is still possible, because that slot may have begun before the beacon node responded.
     fn is_possible(&self, view: &View) -> bool {
         view.head.0 <= self.slot.0 + 1
     }

@@ -1,5 +1,5 @@
-//! Produces the Gloas readiness results of `phalanx check`: an overall summary, plus any problems with the execution client or the
-//! validator client. No other part of the command reports on those two clients.
+//! Produces the overall summary of Gloas readiness for `phalanx check`. Also reports the Gloas problems of the execution client and the
+//! validator client, because those two clients have no check module of their own.
 
 use eth::Spec;
 
@@ -34,7 +34,10 @@ fn is_client_unseen(member: &Member, spec: Option<&Spec>) -> bool {
     spec.and_then(first_epoch).is_some() && member.signers.all.is_empty() && member.running_node.is_none()
 }
 
-/// Summarises Gloas readiness in one finding, from all probes and from the running node's own status.
+/// Returns one finding that says whether this operator's setup is ready for Gloas.
+///
+/// The finding reflects the worst result among the tests that `phalanx check` ran on the beacon nodes, builders, signers and execution
+/// client. If the node is running, its own assessment counts too.
 pub(super) fn summary(probes: &Probes, member: Option<&Member>) -> Finding {
     let Some(spec) = &probes.beacon_nodes.spec else {
         // The beacon nodes' own findings say why.

@@ -9,7 +9,8 @@ use crate::readiness::Readiness;
 use crate::risk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level};
 
-/// A median write time above this is a warning, because each duty waits for one disk write.
+/// The median disk write time above which the disk check gives a warning. Before the node signs a block or an attestation, it waits for the
+/// slashing protection database to record the message on disk.
 const SLOW_WRITE: Duration = Duration::from_millis(30);
 const TOO_SLOW_WRITE: Duration = Duration::from_millis(200);
 

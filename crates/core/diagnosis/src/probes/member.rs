@@ -184,8 +184,9 @@ impl Member {
     }
 }
 
-/// Describes a cluster's fault tolerance. The text adds that a node counts as offline if its only beacon node is down or out of sync,
-/// because a node never signs based on its peers' data alone.
+/// Returns a message that tells the operator how many failed nodes the cluster tolerates, and recommends a second beacon node.
+///
+/// A cluster node never signs based on its peers' data alone. So losing its only beacon node is as bad as going offline.
 pub fn survival(nodes: usize, threshold: usize) -> String {
     format!(
         "{}. A node counts as offline if its only beacon node is down or out of sync. A second beacon node keeps it signing, so the \

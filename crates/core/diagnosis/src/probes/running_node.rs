@@ -20,8 +20,10 @@ pub struct RunningNode {
     pub status: NodeStatus,
     /// Details that are only available from the node's metrics, such as whether its networking code is sandboxed.
     pub metrics: NodeMetrics,
-    /// The headline of the node's status, fetched only while the node is waiting for its key shares to become active after joining a
-    /// running cluster. `phalanx check` shows it to explain the wait. `None` at other times.
+    /// The node's one-line status ("Starting: ...") while it waits for the first epoch in which its new key shares may sign. `None` at
+    /// other times.
+    ///
+    /// A node waits like this after it joins a running cluster. `phalanx check` shows the line to explain the wait.
     pub starting_title: Option<String>,
 }
 

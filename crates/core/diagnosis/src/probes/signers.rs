@@ -18,7 +18,8 @@ pub struct Signers {
     pub passwords: Option<Passwords>,
 }
 
-/// The probe result for one signer. An error explains why it cannot sign at all.
+/// What `phalanx check` found out about one of the node's signers, such as which validators it has keys for. In both variants, `Err` says
+/// why the signer cannot sign at all.
 pub enum Signer {
     /// The node's local keystores. `Ok` holds the validators whose key shares could be decrypted. `Err` says why the keystores cannot be
     /// used at all.

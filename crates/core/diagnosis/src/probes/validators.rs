@@ -15,8 +15,9 @@ pub struct Validators {
     pub active_while_stopped: usize,
     /// Whether the node was restored from a backup and has not finished its doppelganger check yet.
     ///
-    /// Such a node can finish the check without the beacon nodes' liveness API. Its check guards against signing with key shares that the
-    /// cluster has replaced. So it also ends once a threshold of peers attest with shares from the same cluster lock.
+    /// After a restore, the check guards against signing with key shares that the cluster has since replaced. If a threshold of peers
+    /// attest with shares from this node's cluster lock, the shares are still current, and the check ends. So a restored node can finish
+    /// the check even without the beacon nodes' liveness API.
     pub is_restored: bool,
     /// Each beacon node's name, with its response to a validator liveness request. Empty unless a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,

@@ -57,10 +57,11 @@ impl BeaconNodes {
         })
     }
 
-    /// Corrects the client diversity summary in the status output. Call this when some cluster nodes are not working.
+    /// Removes the claim that no single client bug can stop the cluster from the client diversity summary. Call this when some of the
+    /// cluster's nodes are not working.
     ///
-    /// The summary may make two claims about a bug in a single client: that it cannot stop the cluster, and that it cannot make the cluster
-    /// commit to an invalid fork. The first holds only while all nodes work, so this removes it.
+    /// The claim assumes that every node works. For example, a cluster of four survives a bug that stops one node, but not if another node
+    /// is already down. The summary's other claim, that no bug can lock the cluster onto an invalid fork, stays.
     pub(super) fn note_failed_nodes(&mut self) {
         for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
             words::NO_WRONG_FORK.clone_into(line);

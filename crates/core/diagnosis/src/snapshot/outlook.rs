@@ -12,7 +12,8 @@ const AHEAD: u64 = 64;
 const NAMED: usize = 3;
 
 impl Restart {
-    /// Returns the effect that restarting this node would have on the cluster. `None` while the node is not working.
+    /// Returns whether the cluster would keep signing while this node restarts. Returns `None` if this node already cannot do its duties,
+    /// because it is not ready or has too few working peers.
     pub(crate) fn of(verdict: &Verdict, facts: &Facts) -> Option<Restart> {
         if verdict.is_working != Some(true) {
             return None;

@@ -24,8 +24,9 @@ pub enum Subject {
     NotReady,
     /// The beacon nodes are on different sides of a chain split.
     Split,
-    /// A node cannot attest because it enforces the two-client rule. That rule requires two different consensus clients and two different
-    /// execution clients to agree on the checkpoints.
+    /// A node runs with `--two-client-rule` and cannot attest, because the cluster lacks a second consensus client or a second execution
+    /// client. With that flag, a node accepts checkpoints only if the cluster's beacon nodes that report them run two different clients of
+    /// each kind.
     TwoClientRule,
     /// The chain is not finalizing.
     Finality,
@@ -36,8 +37,10 @@ pub enum Subject {
     Relayed,
     /// The other nodes can reach a quorum only because this node forwards their messages.
     Relaying,
-    /// The finding is about the cluster missing attestations. It is raised if all recent attestations were missed. When no reward data is
-    /// available, it is also raised if fewer than 98% of at least 100 recent attestations succeeded.
+    /// The cluster has missed all of its attestations in the last few epochs.
+    ///
+    /// Occasional misses normally show up in the reward data, and get a separate finding. If there is no reward data, this finding covers
+    /// them too: it is raised if at least 100 recent attestations were due and fewer than 98% succeeded.
     Duties,
     /// The validators are earning much less than they could.
     Rewards,
@@ -85,10 +88,10 @@ pub enum Subject {
     /// The beacon node at this index in the node's configuration failed its latest block request. It returned no block, was too slow, or
     /// returned a block that was empty or had the wrong fee recipient.
     Building(usize),
-    /// One of this node's beacon nodes did not accept the latest block or payload.
+    /// One of this node's beacon nodes failed to publish the cluster's latest block or payload. Holds the index of that beacon node.
     Publishing(usize),
-    /// The node with this peer index did not contribute its partial signature the last time that the cluster had an infrequent duty. Such
-    /// duties are blocks, payloads, payload attestations and sync committee messages.
+    /// A node did not contribute its partial signature to the cluster's latest block, payload, payload attestation or sync committee
+    /// messages. Each of these four kinds of duty is tracked separately. Holds the node's peer index.
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
@@ -101,8 +104,9 @@ pub enum Subject {
     Risk(Risk),
     /// The catch-all category for `phalanx check` results that no other variant covers.
     Probe,
-    /// `phalanx check` has not tested block production, because a test request to a beacon node could disrupt a real proposal in the same
-    /// slot.
+    /// Block production is untested on a beacon node: no running node reports that the beacon node has built a block for a real proposal.
+    ///
+    /// `phalanx check` never requests a test block, since that request could disrupt a real proposal in the same slot.
     Untested,
     /// `phalanx check` found that the node is still starting, and is not working yet.
     Starting,

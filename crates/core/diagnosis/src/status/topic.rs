@@ -3,7 +3,8 @@
 use super::subject::Subject;
 use crate::risk::Risk::{Keymanager, RemoteSigner};
 
-/// One row in the output of `phalanx check`. The variants are in display order.
+/// An area that `phalanx check` examines, such as backups or peers. Each topic gets one row of the output. The variants are in display
+/// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the labels say what they are")]
 pub enum Topic {

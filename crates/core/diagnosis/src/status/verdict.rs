@@ -53,7 +53,8 @@ pub struct Verdict {
     /// The Gloas fork's date and readiness, formatted for display. Always `None` if the status comes from a node that runs release 0.7.0 or
     /// earlier.
     pub gloas_text: Option<String>,
-    /// What this node is waiting for during startup. `None` if it is not waiting, or runs release 0.7.0 or earlier.
+    /// What the node is waiting for during startup, or `None` if it is not waiting. Always `None` in a status that was served by release
+    /// 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
 }
@@ -81,9 +82,11 @@ impl Verdict {
         self.margin.able.saturating_sub(is_able.into()) >= self.margin.needed && !self.has(Subject::Relaying)
     }
 
-    /// Whether this node will stop signing unless the operator intervenes, for example by copying in the new cluster lock. That happens if
-    /// a cluster change has set a last epoch for its key shares, and it cannot switch to new ones by itself. A planned stop, such as after
-    /// `phalanx edit` or this operator's removal, does not count.
+    /// Whether this node's key shares are going to expire, and the node will stop signing unless its operator fixes a problem. For example,
+    /// the cluster has reshared its keys, and the operator must copy in the new cluster lock.
+    ///
+    /// False if the node is meant to stop: its operator is leaving the cluster, or has run `phalanx edit` and will start a new node in its
+    /// place.
     pub fn has_stop_ahead(&self) -> bool {
         self.problems.iter().any(|finding| finding.key == Subject::SharesEnd && finding.level == Level::Wrong)
     }
@@ -104,7 +107,10 @@ pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
     }
 }
 
-/// A problem that loses money or puts it at risk. Releases up to 0.5.0 report only `key`, `level`, `title` and `help`.
+/// A problem that loses money or puts it at risk.
+///
+/// In the `/status.json` of release 0.5.0 or earlier, a finding has only `key`, `level`, `title` and `help`. The other fields then get
+/// their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Finding {
@@ -120,7 +126,7 @@ pub struct Finding {
     pub consequence: String,
     /// What the operator should do next.
     pub step: String,
-    /// What the operator should do about this problem, as an enum that code can match on. The `step` field has the same advice as text.
+    /// What the operator should do next, as an enum that code can match on. The text in the `step` field is generated from this value.
     #[serde(skip)]
     pub action: Step,
     /// The slot of the failure, if this finding is about a past failure. The node keeps such a finding until a later attempt succeeds or
@@ -175,7 +181,8 @@ impl Finding {
         }
     }
 
-    /// Sets a cause that the finding's title does not state.
+    /// Sets the finding's `cause`, and puts it at the start of the `help` text. Call this only if the title does not already state the
+    /// cause, because an alert shows both the title and `help`.
     pub(crate) fn because(mut self, cause: &str) -> Finding {
         self.cause = sentence(cause);
         self.help = format!("{} {}", self.cause, self.step);
@@ -277,8 +284,8 @@ pub struct NodeVerdict {
 pub enum NodeState {
     /// The node is able to sign.
     Able,
-    /// The node is briefly unavailable because it is starting or shutting down. Also used for a peer that the local node has not reached
-    /// yet, just after its own start.
+    /// The node is briefly unavailable because it is starting or shutting down. A peer also has this state if the local node has only just
+    /// started and has not connected to that peer yet.
     Starting,
     /// The node that produced this status has no connection to the peer.
     Disconnected,
@@ -291,7 +298,8 @@ pub enum NodeState {
     Unable,
     /// None of the node's beacon nodes is healthy.
     BeaconNodeFailing,
-    /// The node did not sign the latest attestations. This is the only way to detect a Charon node that is connected but not working.
+    /// The peer has not signed the last several attestations. A peer that runs Charon does not report its own health, so missing signatures
+    /// are the only sign that it is connected but not working.
     NotSigning,
     /// A state from another release that this one does not recognise.
     #[default]

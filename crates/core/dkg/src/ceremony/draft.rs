@@ -52,8 +52,8 @@ impl LockDraft {
         if object == SignedObject::LockHash { &self.keys } else { &self.keys[self.existing_count..] }
     }
 
-    /// Returns the signing roots for one kind of message (`object`): deposits, builder registrations or the cluster lock hash. There is one
-    /// root for each validator that signs it, in the order of `signers`.
+    /// Returns each validator's signing root for `object`, in the order of the validators in the new cluster lock. If `object` is the
+    /// lock's hash, the list covers all validators. For deposits and builder registrations, it covers only the new validators.
     pub(super) fn roots(&self, plan: &Plan, object: SignedObject) -> Vec<Root> {
         let network = &plan.network;
         match object {

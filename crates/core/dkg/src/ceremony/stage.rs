@@ -63,10 +63,11 @@ impl Stage {
 }
 
 impl Plan {
-    /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this key ceremony's stages.
+    /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among the stages that this ceremony
+    /// runs.
     ///
-    /// A resharing skips some stages, such as signing deposits, so they have no such position. For those, this returns `Stage::step`: the
-    /// number that the stage has in a ceremony that generates new keys.
+    /// Do not pass a stage that this ceremony omits, such as signing deposits in a resharing. An omitted stage gets its number from a
+    /// ceremony that generates new keys, and that number may clash with another stage's.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

@@ -29,11 +29,11 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
-    /// The public key of the sender's new share of one validator. The message does not name the validator, so the receiver matches the key
-    /// against those that it expects.
+    /// The public key of the sender's new share of one validator. The receiver computes the same key itself, so the message confirms that
+    /// both got the same result. The message does not name the validator: the receiver finds the validator by matching the key.
     ///
-    /// A departing operator has no new share, and sends `None` instead. It sends one per validator, in order, so its nth `None` stands for
-    /// the nth validator.
+    /// A departing operator has no new share, and sends `None` instead. It sends one `None` per validator, in order, so its nth `None`
+    /// stands for the nth validator.
     ShareKey(Option<[u8; 48]>),
 }
 
@@ -105,8 +105,8 @@ pub struct Justifications {
 /// A share that a dealer reveals in response to a member's complaint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Justification {
-    /// The zero-based index of the operator that reported this secret share as invalid. It is one less than that operator's key share
-    /// number in the new cluster, since share numbers start at 1.
+    /// The zero-based index of the operator that complained about the share that is now being revealed. Share numbers start at 1, so that
+    /// operator's share number in the new cluster is `member + 1`.
     pub member: u32,
     /// The disputed secret share that was dealt to `member`, unencrypted, as a big-endian integer.
     pub share: [u8; 32],

@@ -37,7 +37,8 @@ pub(super) struct Instance {
     sent: Vec<Arc<PedersenMessage>>,
     keys: Option<Keys>,
     is_settled: bool,
-    /// Whether all operators have finished the protocol for this validator. From then on, only the keys are kept.
+    /// Whether all operators have finished generating or resharing this validator's key. From then on, the instance keeps only the public
+    /// keys and this node's secret share. The polynomial and the messages are dropped.
     is_finished_by_all: bool,
 }
 

@@ -24,7 +24,7 @@ use qbft::{PeerIndex, minimum_threshold};
 
 use super::{OldCluster, Plan, Purpose, nodes_by_index};
 
-/// A running cluster, as one node knows it.
+/// The input for planning a change to an existing cluster: the cluster's current lock and network, and this node's keys.
 #[derive(Clone, Debug)]
 pub struct RunningCluster {
     /// The cluster's current lock. The caller must have verified the lock, or trust it.
@@ -85,7 +85,8 @@ pub enum ChangeError {
     Cluster(#[from] Error),
     /// The change refers to an operator that is not in the lock.
     NoSuchOperator(PeerIndex),
-    /// One of this node's key shares is missing, or belongs to another operator.
+    /// One of this node's key shares is missing, or belongs to another operator. The field is the number of validators in the cluster lock,
+    /// which is how many shares the node should have.
     Shares(usize),
     /// This node is joining the cluster, but already has key shares. A joining node must start with none, since the current cluster lock
     /// assigns it none.
@@ -108,12 +109,12 @@ pub enum ChangeError {
         /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
     },
-    /// Adding these operators requires a higher signing threshold. But Charon nodes may take part in the key ceremony, and they keep the
-    /// old threshold when adding operators.
+    /// The operators cannot be added, because the larger cluster needs a higher signing threshold and some nodes might run Charon. Charon
+    /// never raises the threshold when it adds operators.
     KeptThreshold {
         /// The number of operators after the change.
         operators: usize,
-        /// The lowest safe signing threshold once the operators are added. It equals the consensus quorum for that many operators.
+        /// The lowest safe signing threshold for the enlarged cluster. It equals that cluster's consensus quorum.
         minimum: usize,
     },
     /// The change would remove every operator.
@@ -257,8 +258,8 @@ impl Outcome {
 
     /// Works out the result of applying `change` to the current cluster definition, `before`.
     ///
-    /// `threshold` is the current signing threshold. If adding operators requires a higher one, it is raised, unless `compatibility` allows
-    /// for Charon nodes. They cannot raise it, so the change then fails.
+    /// `threshold` is the current signing threshold. If added operators make the threshold too low, it is raised to the safe minimum for
+    /// the larger cluster. Charon nodes cannot raise a threshold, so such a change fails if `compatibility` is `WithCharon`.
     fn of(
         before: &Definition,
         change: &Change,

@@ -32,8 +32,8 @@ pub(crate) struct Request {
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// The latest successful response from the beacon node that this request was sent to, within the current fan-out (one parallel query of
-    /// several beacon nodes). If that beacon node is queried again, the response is kept until a new one arrives.
+    /// The block or attestation data that the beacon node last returned. A retry within the same fan-out keeps the response until a new one
+    /// arrives. The response is dropped when a winning response is chosen, or a new fan-out starts.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 

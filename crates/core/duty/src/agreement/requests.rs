@@ -32,7 +32,8 @@ struct Wanted {
     /// When to ask the next peer for the consensus value, such as a block, of which this node has only the hash. `None` once every peer has
     /// been asked the maximum number of times (`PASSES`).
     retry_at: Option<Time>,
-    /// The peers that have been asked for the missing value in the current pass. A pass asks each peer once, in turn.
+    /// The peers that have been asked, in the current pass, for the consensus value (such as a block) of which this node has only the hash.
+    /// A pass asks each peer once, in turn.
     requested: Vec<PeerIndex>,
     passes: u8,
 }
@@ -44,7 +45,8 @@ pub(crate) enum Search {
     Request(PeerIndex),
     /// Each of these peers was asked once for the data behind a hash in a consensus message, and none has sent it.
     NoResponse(Vec<PeerIndex>),
-    /// Do not send a request to any peer now.
+    /// There is nobody to ask for the value right now. The search is pausing before it asks all peers again, has given up, or was
+    /// cancelled.
     Wait,
 }
 
@@ -67,7 +69,7 @@ impl ValueRequests {
         self.wanted.contains_key(hash)
     }
 
-    /// Stops fetching from peers each consensus value (such as a block) for whose hash `keep` returns false.
+    /// Calls `keep` with the hash of each value that is being fetched from peers. Stops fetching the value if `keep` returns false.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Hash) -> bool) {
         self.wanted.retain(|hash, _| keep(hash));
     }
@@ -81,15 +83,19 @@ impl ValueRequests {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
-    /// Returns the hash of each consensus value (such as a block) that is being fetched from peers, with the peers that did not deliver it
-    /// in time. Omits a value once every peer has been asked for it without success.
+    /// Returns the peers that were too slow to deliver a consensus value (such as a block), grouped by the value's hash.
+    ///
+    /// Peers are asked one at a time, so these are all the peers asked so far except the latest. The list is empty if only one has been
+    /// asked. A value is omitted before its first request, and once every peer has been asked without success.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
         first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))
     }
 
-    /// Brings forward to `now` the first request for each consensus value (such as a block) of which this node has only the hash. Call this
-    /// when peers are no longer expected to send the values unasked.
+    /// Cancels the delay before this node first asks a peer for each missing consensus value, such as a block. Values that have already
+    /// been requested are not affected.
+    ///
+    /// The first request can be delayed because the value may arrive without it. Call this when that is no longer expected.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in
             self.wanted.values_mut().filter(|wanted| wanted.requested.is_empty() && wanted.passes == 0)
@@ -98,8 +104,8 @@ impl ValueRequests {
         }
     }
 
-    /// Returns the hashes of the consensus values (such as blocks) that this node knows only by hash, and should now request from the next
-    /// peer.
+    /// Returns the hashes of the missing consensus values, such as blocks, for which a request is due at `now`. Peers are asked for a value
+    /// one at a time, so a further request falls due when the previous peer has not delivered.
     pub(crate) fn due(&self, now: Time) -> Vec<Hash> {
         let is_due = |wanted: &Wanted| wanted.retry_at.is_some_and(|at| at <= now);
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()

@@ -3,33 +3,35 @@
 
 use qbft::{Hash, Round, Time};
 
-/// The maximum number of times that the skip timeout doubles. That is how long a node waits before asking its peers to end a stalled
-/// consensus round early.
+/// The maximum number of times that the skip timeout can double. The skip timeout is how long a node waits in a stalled consensus round
+/// before it asks its peers to move on. It doubles when rounds keep timing out.
 ///
-/// A longer timeout would have no effect. Each QBFT round also has a fixed deadline, which would come first even if rounds are lengthened
-/// for a high-latency network.
+/// More doublings would have no effect. Each QBFT round also has a fixed deadline, which would come first even if rounds are lengthened for
+/// a high-latency network.
 const MOST_DOUBLINGS: u32 = 10;
 
-/// Tracks how long a node waits for progress in each round of one consensus instance. After that, it asks its peers to move on to a later
-/// round without waiting for the QBFT round timer.
+/// The skip timeout of one consensus instance, which lets a stalled round end before its fixed QBFT deadline.
+///
+/// The timeout restarts with each new round and each new proposal. If it expires, this node asks its peers to move on to a later round.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
-    /// Whether this node asks its peers to skip a stalled consensus round, instead of waiting for the round's deadline.
+    /// Whether this node asks its peers to skip a stalled consensus round, instead of waiting for the round's deadline. Skipping can turn
+    /// on only while all connected peers support it. Obol's Charon client does not.
     ///
-    /// It is not turned on while a peer without support for skipping is connected, such as one that runs Obol's Charon client.
-    ///
-    /// Once on, it stays on for this consensus instance. Deadlines are fixed by round number, so after a few skips the next one is far
-    /// away. If skipping could turn off, a peer could stall the cluster until then by claiming not to support it.
+    /// Once on, skipping stays on for this consensus instance, whoever connects later. Each round's deadline is fixed by the round number,
+    /// so after a few skips the current round's deadline is far away. If skipping could turn off, a peer could stall the cluster until that
+    /// deadline by claiming not to support skipping.
     pub(crate) is_on: bool,
     /// When this node will give up on the current round and ask its peers to skip it. The deadline is recomputed before the node acts on
     /// it, because a new round or proposal restarts the timeout.
     pub(crate) check_at: Option<Time>,
     /// The current round, the hash of its proposal if there is one, and when either last changed. The timeout is measured from that time.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// The initial backoff of the timeout for skipping a stalled round, as a number of doublings.
+    /// How many times the base timeout is already doubled when this duty starts. For example, with 2, the node waits four times the base
+    /// timeout before it asks to skip a stalled round.
     ///
-    /// It is carried over from the last decided duty of this kind. That way, on a slow network, each duty does not waste its first rounds
-    /// on a timeout that is too short.
+    /// The number is carried over from the last decided duty of this kind. Otherwise, on a slow network, every duty would waste its first
+    /// rounds on a timeout that is too short.
     remembered: u32,
     /// The number of rounds in which this node's wait for progress has timed out. The timeout doubles after every f + 1 such rounds, where
     /// f is the number of faulty nodes tolerated.
@@ -45,9 +47,10 @@ impl RoundTimeout {
         RoundTimeout { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
     }
 
-    /// Returns when the timeout started, first restarting it at `now` if `round` or `proposal` differs from the previous call.
+    /// Returns the time at which consensus last made progress, which is where the timeout for skipping a stalled round starts. If `round`
+    /// or `proposal` differs from the previous call, records `now` as that time.
     ///
-    /// Restarting on a proposal gives the votes for it time to arrive, so that a slightly late leader is not skipped.
+    /// A new proposal counts as progress so that the votes for it have time to arrive. Otherwise a slightly late leader would be skipped.
     pub(crate) fn unchanged_since(&mut self, round: Round, proposal: Option<Hash>, now: Time) -> Time {
         self.progress.take_if(|(known, _)| *known != (round, proposal));
         self.progress.get_or_insert(((round, proposal), now)).1
@@ -61,8 +64,8 @@ impl RoundTimeout {
 
     /// Returns how long to wait before asking to skip the current round: the base timeout `first_ns`, with all doublings so far applied.
     ///
-    /// It doubles after every f + 1 timeouts, where f is the number of faulty nodes tolerated. One of those rounds had an honest leader, so
-    /// the timeout is probably too short.
+    /// The wait doubles each time that f + 1 more rounds have timed out, where f is the number of faulty nodes tolerated. That many
+    /// failures cannot all be blamed on faulty leaders, so the wait is probably too short.
     pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
         first_ns.saturating_mul(1 << self.doublings())
     }
@@ -75,23 +78,25 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that a round has reached its fixed QBFT deadline.
+    /// Records that a round has reached its fixed QBFT deadline. If this node was still waiting to ask for a skip, the round counts towards
+    /// doubling that wait.
     ///
-    /// The node also has its own timeout for ending a stalled round early, which doubles after repeated expiries. If that timeout is still
-    /// running, this counts as one expiry. That lets it keep growing even when it is longer than a QBFT round.
+    /// The wait adapts to a slow network by counting the rounds that time out. On such a network, the QBFT deadline may keep coming first.
+    /// Ignoring those rounds would leave the wait too short for later rounds and duties.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
         }
     }
 
-    /// Returns the initial round timeout for the next duty of this kind, as a number of doublings of `first_ns`.
+    /// Returns the number of doublings of the skip timeout that the next duty of this kind should start with.
     ///
-    /// It is the shortest timeout that covers `took_ns`, the duration of the round that reached the decision, within two limits:
+    /// The result is the fewest doublings that make the base timeout, `first_ns`, at least `took_ns`, the duration of the deciding round.
+    /// Two limits apply:
     ///
-    /// - It is at least half of this duty's initial timeout.
-    /// - It is at most the timeout that this duty ended with. So a Byzantine leader cannot raise it by delaying its round to the last
-    ///   moment.
+    /// - The result is at most one lower than the number that this duty started with.
+    /// - The result is no higher than the number that this duty has reached through timeouts. Otherwise a Byzantine leader could raise the
+    ///   timeout just by making its own round slow.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

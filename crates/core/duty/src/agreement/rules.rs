@@ -5,10 +5,11 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// Gives lagging beacon nodes time to catch up. For at least f + 1 times this duration, a node rejects proposals that conflict with its own
-/// beacon node's view.
+/// The unit of the grace period in which lagging beacon nodes can catch up. The grace period lasts at least f + 1 times this duration,
+/// where f is the number of faulty nodes tolerated. In a cluster of four, that is at least two seconds.
 ///
-/// The factor f + 1 is the number of round leaders needed to include an honest one, if f nodes are faulty.
+/// During the grace period, a node rejects proposals that conflict with its own beacon node's view, since the conflict may disappear as
+/// blocks arrive. Afterwards the node may accept such proposals, so as not to miss the duty.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
@@ -73,19 +74,21 @@ pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// Returns the time until which a node rejects values that conflict with its own beacon node's view, such as an attestation to an unknown
-/// head. By then, an honest leader should have had a turn, and lagging beacon nodes have had time to catch up.
+/// Returns the time until which a node rejects proposals that its own beacon node does not confirm, such as an attestation to an unknown
+/// head. Afterwards the node may accept them, so as not to miss the duty.
 ///
-/// This is the scheduled deadline of round number [`strict_rounds`], even if the nodes agree to end rounds early.
+/// The node insists for [`strict_rounds`] rounds, which is long enough for an honest leader to propose and for lagging beacon nodes to
+/// catch up. The result is the time at which the last of these rounds is scheduled to end, even if the nodes end rounds early.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns how much of a round must remain, once a quorum has entered it, for its leader to count as having had a turn. After f + 1
-/// leaders' turns, a node may accept values that differ from its beacon node's view.
+/// Returns how much time a leader needs for a fair chance to propose: 40% of a round, measured from when a quorum has entered the round. A
+/// node counts the leaders that had such a chance. After f + 1 of them, an honest leader has tried, so the node may validate proposals more
+/// leniently.
 ///
-/// This is a little under half a round. An honest leader may get only half, because deadlines are fixed and the previous round may have
-/// overrun.
+/// A whole round would be too much to require. Deadlines are fixed, so if the previous round overruns, an honest leader may get only half a
+/// round.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

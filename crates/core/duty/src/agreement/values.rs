@@ -36,8 +36,8 @@ struct Entry {
     supporters: BTreeSet<PeerIndex>,
     /// The peers that sent a consensus message with the hash of `value` before this node had the data itself, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The first peer that signed a consensus message with the hash of `value` before this node had the data itself. That peer introduced
-    /// the data, so when it arrives, its size counts against that peer's memory quota, `MOST_NAMED_BYTES`.
+    /// The peer whose memory quota (`MOST_NAMED_BYTES`) is charged for `value` when it arrives. This is the first peer that signed a
+    /// consensus message containing the value's hash, while this node lacked the value itself.
     namer: Option<PeerIndex>,
     /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
@@ -76,10 +76,11 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Stores the values attached to a consensus message, within each peer's memory quota.
+    /// Stores the values attached to a consensus message, such as blocks, and charges each one to a peer's memory quota. Fails, naming the
+    /// peer, if a quota would be exceeded.
     ///
-    /// `namer` maps a value's hash to the peer that signed a vote for it. The value counts against that peer's quota, and is ignored if
-    /// there is no such peer. So the message's sender cannot use up an honest peer's quota by attaching arbitrary values.
+    /// `namer` picks the peer to charge for a hash: a peer that signed a vote for that hash. A value without such a peer is ignored. So a
+    /// peer pays only for values that it voted for, and the message's sender cannot use up that peer's quota by attaching other values.
     ///
     /// `spent` holds the bytes that each peer has already used, across all duties.
     pub(crate) fn keep(
@@ -110,10 +111,12 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Records the hashes in a consensus message whose data this node does not have yet, and that they came from the peer `sender`.
+    /// Records each value (such as a block) that `message` refers to by hash, but that this node does not have. Also notes that the peer
+    /// `sender` sent the hash.
     ///
-    /// The message may embed votes that other peers signed. Each new hash counts against a limit for the peer that signed the vote
-    /// containing it. Fails, naming that peer, if it is over its limit.
+    /// Each peer may introduce only a limited number of new hashes. A new hash counts against the peer that signed it. That is the
+    /// message's own signer or, for a vote embedded in the justification, that vote's signer. Fails, naming the peer, if the peer exceeds
+    /// its limit.
     pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
         // An old peer may pass on a Byzantine peer's vote with a stray hash. Nobody needs that value, and it must not count against a limit.
         let votes = with_justification(message).filter(|vote| !has_stray_hash(vote));
@@ -133,10 +136,11 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether `signer` has reached its limit of hashes that it was the first to mention in this duty's consensus.
+    /// Whether `signer` has already introduced as many values (such as blocks) into this duty's consensus as a peer may. A peer introduces
+    /// a value by being the first to sign a message that contains the value's hash.
     ///
-    /// The limit is twice the number of nodes. An honest peer adds at most one hash per round, and consensus lasts that many rounds only if
-    /// Byzantine peers take turns leading them.
+    /// The limit is twice the number of nodes. An honest peer introduces at most one value per round. So it could reach the limit only
+    /// after that many rounds, which would take a succession of Byzantine leaders.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
@@ -163,10 +167,10 @@ impl ValueStore {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
     }
 
-    /// Returns the peer whose memory quota (`MOST_NAMED_BYTES`) is charged for the duty data with this `hash`, such as a block.
+    /// Returns the peer whose memory quota (`MOST_NAMED_BYTES`) is charged when the value with this `hash`, such as a block, arrives.
     ///
-    /// Consensus votes carry only the hash, and the data may arrive later. It is charged to the first peer that signed a vote for it while
-    /// this node had only the hash.
+    /// Consensus votes carry only a hash, so they can arrive before the value does. The result is the signer of the first such vote.
+    /// Returns `None` if no vote arrived ahead of the value.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
     }
@@ -245,8 +249,8 @@ impl ValueStore {
         self.named.clear();
     }
 
-    /// Returns, for each peer, the total size of this duty's consensus values (such as blocks) that it introduced, by being the first to
-    /// sign a message with their hash. These bytes count towards the peer's memory quota, `MOST_NAMED_BYTES`.
+    /// Returns how many bytes of each peer's memory quota (`MOST_NAMED_BYTES`) this duty uses. A consensus value, such as a block, is
+    /// charged to the first peer that signed a message containing the value's hash.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
@@ -284,8 +288,11 @@ impl ValueStore {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
-    /// Returns the consensus value with this hash if this node has it and must validate it again. That is the case if validation is waiting
-    /// for information, such as a beacon node's response, or has rejected it for a temporary reason (`is_temporary`).
+    /// Returns the consensus value with this hash, if this node has the value and its validation is not settled. The caller should then
+    /// rerun the validation.
+    ///
+    /// A validation is not settled if it lacked some information, such as a beacon node's response, or ended in a temporary rejection
+    /// (`is_temporary`).
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -327,11 +334,11 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
 }
 
-/// Whether the message's signer set a hash field that is unused in that kind of message, such as `prepared_value` in a COMMIT. Also checks
-/// the same signer's messages in the justification. No honest node does this.
+/// Whether the message's signer put a hash in a field that this kind of message does not use, such as `prepared_value` in a COMMIT. No
+/// honest node sends such a stray hash. The same signer's messages in the justification are checked too.
 ///
-/// Such a message could not be forwarded as justification to peers that use the protocol of Obol's Charon client. They require the data for
-/// every hash, and a stray hash may have none.
+/// A stray hash matters when this node forwards the message as justification to peers that use Charon's protocol. Those peers require the
+/// full value, such as a block, for every hash in a message. A stray hash may match no value, so the message could not be forwarded.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }
@@ -345,10 +352,10 @@ fn has_stray_hash(vote: &Message) -> bool {
     unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)
 }
 
-/// Returns the peer that signed the first vote in `message` that mentions `hash`. The message's own vote comes first, followed by the votes
-/// in its QBFT justification.
+/// Returns the peer whose memory quota is charged for the value (such as a block) with this `hash`. That peer is the signer of the first
+/// vote in `message` that contains `hash`. The message's own vote comes first, followed by the votes in its QBFT justification.
 ///
-/// Each peer may make this node store only a limited amount of data. The data for `hash` counts against the returned peer's limit.
+/// The signer is charged rather than the sender, because the sender may only be passing on another peer's vote.
 pub(crate) fn namer_in(message: &Message, hash: &Hash) -> Option<PeerIndex> {
     names(message).find(|(_, named)| named == hash).map(|(signer, _)| signer)
 }

@@ -109,7 +109,8 @@ impl Clients {
     }
 }
 
-/// Whether `all` includes two different consensus clients and two different execution clients. Unknown clients do not count.
+/// Whether a set of beacon nodes runs at least two different consensus clients and at least two different execution clients. `all` has each
+/// beacon node's pair of clients. Unknown clients do not count.
 pub(super) fn are_diverse(all: impl Iterator<Item = Clients> + Clone) -> bool {
     [Layer::Consensus, Layer::Execution].into_iter().all(|layer| {
         let mut codes = all.clone().filter_map(|clients| clients.of(layer));

@@ -87,8 +87,8 @@ impl ClusterBeaconNodes {
         }
     }
 
-    /// Whether these checkpoints pass the client diversity check: beacon nodes in the cluster with at least two different consensus clients
-    /// and two different execution clients have reported them.
+    /// Whether these source and target checkpoints pass the client diversity check. Taken together, the cluster's beacon nodes that have
+    /// reported the checkpoints must run at least two different consensus clients and two different execution clients.
     pub(crate) fn is_diverse(&self, checkpoints: Checkpoints) -> bool {
         let endpoints = self.reports.iter().flatten().flat_map(|report| &report.endpoints);
         let confirming = endpoints.filter(|endpoint| endpoint.checkpoints == Some(checkpoints));
@@ -115,11 +115,11 @@ impl ClusterBeaconNodes {
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns a slot to compare this node's beacon nodes with, to detect that they have fallen behind the peers'. It is the latest slot
-    /// that so many peers' heads have reached that every quorum includes one of them.
+    /// Returns the latest slot that the heads of at least n − quorum + 1 peers have reached, in a cluster of n nodes. In a cluster of four,
+    /// that is two peers. Every quorum includes one of those peers, so consensus cannot go ahead without a node that has reached the slot.
     ///
-    /// A block of the current slot, `present`, may still be on its way to this node. So a peer with such a head counts with its previous
-    /// head. Otherwise this node would look far behind after a run of empty slots.
+    /// A head in the current slot, `present`, is ignored, and the peer's head from before that block is used instead. The new block may
+    /// still be on its way to this node. After several empty slots, that short delay would make this node look several slots behind.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);
@@ -139,14 +139,15 @@ impl ClusterBeaconNodes {
         &self.split
     }
 
-    /// Whether the two nodes are on different sides of a chain split, meaning that their beacon nodes confirm different checkpoints.
+    /// Whether the two cluster nodes are on different sides of a chain split. That means their beacon nodes report different source or
+    /// target checkpoints for attestations.
     pub(crate) fn are_split(&self, one: PeerIndex, other: PeerIndex) -> bool {
         let side_of = |node: PeerIndex| self.split.iter().position(|side| side.nodes.contains(&node));
         side_of(one).zip(side_of(other)).is_some_and(|(one, other)| one != other)
     }
 
-    /// Compares the nodes' checkpoints for `epoch` to detect a chain split. Called once per slot. Returns true if a split has started or
-    /// ended, or a node has moved to another fork.
+    /// Detects a chain split, by comparing the checkpoints for `epoch` that the cluster's beacon nodes report. Called once per slot.
+    /// Returns true if a split has started or ended, or if one of the cluster's Phalanx nodes has changed sides.
     pub(crate) fn review(&mut self, epoch: Epoch) -> bool {
         let mut sides = self.sides(epoch);
         if sides.len() < 2 {

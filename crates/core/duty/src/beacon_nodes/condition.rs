@@ -12,8 +12,8 @@ const LONGEST_PROBATION: u32 = 32;
 /// minimum number of slots without a problem (`FIRST_PROBATION`) to count as healthy.
 const FORGIVEN_AFTER: u32 = 64;
 
-/// For how many consecutive slots an unhealthy beacon node must show a different problem before its reported `Condition` changes, for
-/// example from `Syncing` to `Down`.
+/// For how many slots in a row an unhealthy beacon node must show the same new problem before its reported `Condition` changes. For
+/// example, a beacon node that is reported as `Syncing` becomes `Down` once it has been down for this many slots.
 const OTHER_PROBLEM_AFTER: u32 = 3;
 
 /// A beacon node's observed health, ordered from best to worst.
@@ -92,11 +92,12 @@ impl Steady {
         }
     }
 
-    /// Records the condition seen in one slot, and updates `condition` if the change has lasted:
+    /// Records the beacon node's health in one slot. The smoothed health, `condition`, changes only on repeated evidence:
     ///
     /// - From healthy to unhealthy: after problems in two of the last four slots.
-    /// - Back to healthy: after `probation` healthy slots in a row.
-    /// - From one problem to another: after `OTHER_PROBLEM_AFTER` slots in a row.
+    /// - Back to healthy: after two healthy slots in a row. That number (`probation`) doubles, up to 32, each time the beacon node fails
+    ///   again soon after recovering.
+    /// - From one problem to another: after three slots in a row with the new problem.
     pub(super) fn observe(&mut self, seen: Condition) {
         self.streak = if seen == self.seen { self.streak.saturating_add(1) } else { 1 };
         self.seen = seen;

@@ -9,7 +9,8 @@ use super::report::Role;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ballot<T> {
     pub(super) role: Role,
-    /// Whether the beacon node reports that it cannot verify blocks. Its vote then counts only while no other beacon node responds.
+    /// Whether the beacon node cannot verify blocks, because it is optimistic or its execution client is offline. Such a ballot can decide
+    /// the vote only if all ballots have this flag.
     pub(super) lacks_execution: bool,
     /// Whether the beacon node is stuck at a block that others have since built on, which is the symptom of a lost execution client.
     pub(super) is_stalled: bool,
@@ -17,11 +18,16 @@ pub(super) struct Ballot<T> {
     pub(super) choice: Option<T>,
 }
 
-/// Returns the answer, such as a pair of checkpoints, that most of this node's beacon nodes gave. Returns `None` if there is no answer yet,
-/// or if a pending response could change the winner. The ballots must be in the configured order.
+/// Takes a vote among this node's beacon nodes, and returns the most common answer, such as a pair of checkpoints. Returns `None` if there
+/// is no answer yet, or if a pending response could change the winner. `ballots` has one entry per beacon node, in the order in which the
+/// operator listed them.
 ///
-/// Only main beacon nodes are counted, or else fallbacks, or else spares. A tie goes to the first configured beacon node that is not stuck
-/// at an old block. If `quorum` is set, at least that many beacon nodes of any kind must also have given the winning answer.
+/// 1. Beacon nodes that cannot verify blocks are set aside, unless none can.
+/// 2. Of the rest, the main beacon nodes vote. If there are none, the fallbacks vote, and failing that the spares.
+/// 3. A tie goes to the first voter that is not stuck at an old block.
+///
+/// If `quorum` is set, at least that many entries of `ballots` must have the winning answer. Beacon nodes that did not get to vote count
+/// here too.
 pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> Option<T> {
     let standing = |ballot: &Ballot<T>| (ballot.lacks_execution, ballot.role);
     let first = ballots.iter().map(standing).min()?;

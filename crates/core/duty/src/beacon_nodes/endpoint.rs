@@ -11,21 +11,20 @@ use super::report::{Checkpoints, Role, SyncStatus};
 use crate::window::Window;
 use crate::{BeaconNodeId, Head};
 
-/// How many announced heads are remembered per beacon node. More are not needed, because a beacon node that is further behind than this
-/// does not serve attestation data.
+/// How many of each beacon node's latest head events are remembered, for comparing the beacon nodes' chains. Older heads are not needed, on
+/// the assumption that a beacon node refuses to serve attestation data once it lags that far.
 const REMEMBERED_HEADS: usize = 64;
 
 /// The maximum age, in slots, at which information from a beacon node counts as recent. It has two uses:
 ///
-/// - A head event is on time if its block is at most this old.
-/// - This node takes a majority vote among its beacon nodes on the source and target checkpoints. A failing beacon node may keep its vote
-///   while its last response is at most this old.
+/// - A head event is evidence of a fork only if its block was at most this old on arrival. A beacon node that is catching up announces
+///   older blocks.
+/// - When this node takes a vote among its beacon nodes, attestation data of at most this age counts even if its beacon node has since
+///   failed. The same limit applies to the last response of a failing beacon node that may be on another fork.
 const GRACE_SLOTS: u64 = 2;
 
-/// The maximum age, in epochs, of a head block that counts as evidence of a fork between two beacon nodes.
-///
-/// If A has the block as its head, and B has reached that slot without importing it, they are assumed to be on different forks. An older
-/// head may just mean that A has stopped importing blocks.
+/// The maximum age, in epochs, of a head block that can show that a beacon node is on a different fork from the others. A beacon node with
+/// an older head may not be following a live fork at all, and may simply have stopped importing blocks.
 const FORK_EPOCHS: u64 = 2;
 
 /// Everything that this node has observed about one of its beacon nodes.
@@ -57,7 +56,7 @@ pub(super) struct Endpoint {
     failed_slots: (Slot, Slot),
     /// Whether the beacon node's latest event or sync status was optimistic.
     is_optimistic: bool,
-    /// True if the beacon node's latest attestation data votes for a different block than the one in its own head event.
+    /// True if the beacon node announced one block in a head event, but then served attestation data that votes for a different block.
     ///
     /// The beacon node then counts as unreliable, and its head events are not trusted while another beacon node is healthy.
     pub(super) is_unserved: bool,
@@ -70,12 +69,13 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// Which of this node's other beacon nodes have also been seen with the block `root` in their chain. One bit per `BeaconNodeId`.
+    /// The other local beacon nodes that are known to have had this head block in their chain. One bit per `BeaconNodeId`. The beacon node
+    /// whose head this is does not count.
     sharers: u64,
-    /// The slot of this head block. Used to detect a fork: another beacon node has reached this slot without importing the block.
+    /// The slot of the block `root`, if the beacon node announced that block as its head within `GRACE_SLOTS` slots. `None` otherwise.
     ///
-    /// `None` unless the head event arrived within `GRACE_SLOTS` of that slot. This rules out the old heads that a beacon node announces
-    /// while catching up.
+    /// The slot is used to detect forks. If another beacon node passes this slot without importing the block, the two are on different
+    /// forks. A late announcement is no such evidence, because a beacon node announces old heads while it catches up.
     timely_slot: Option<Slot>,
 }
 
@@ -223,10 +223,10 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
-    /// Returns the head blocks for `slot` that the beacon node announced, but that its latest attestation data does not vote for. Used to
-    /// detect an unreliable beacon node.
+    /// Returns the blocks that the beacon node announced as its head in `slot`, except the one that its latest attestation data, if any,
+    /// votes for. Optimistic heads are ignored. Returns nothing unless the beacon node announced at least two heads for `slot`.
     ///
-    /// Optimistic heads are ignored. Returns nothing unless the beacon node announced at least two heads for `slot`.
+    /// If no other local beacon node has seen one of these blocks, the caller treats this beacon node as unreliable.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
         let has_several = of_slot().count() > 1;
@@ -239,7 +239,8 @@ impl Endpoint {
         self.heads.iter().filter(|head| head.slot > slot && !head.is_optimistic).count()
     }
 
-    /// Whether the block has been in the beacon node's chain, according to its events and attestation data.
+    /// Whether the beacon node recently had `block` in its chain, even if a reorg has since removed the block. True if the beacon node
+    /// announced the block as a non-optimistic head, or named it in its latest attestation data.
     pub(super) fn has_had(&self, block: Root) -> bool {
         let names = |vote: &AttestationData| {
             [vote.beacon_block_root, vote.target.root, vote.source.root].contains(&block)
@@ -269,9 +270,10 @@ impl Endpoint {
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 
-    /// Whether this beacon node would have attested to `target` before the epoch's first block arrived. Until that block arrives, the
-    /// target is the head block from an earlier epoch. So this is true if `target.root` is from before `target.epoch`, and the beacon node
-    /// announced it as a non-optimistic head.
+    /// Whether `target` could have been this beacon node's attestation target until the first block of `target.epoch` arrived.
+    ///
+    /// Until an epoch's first block arrives, a beacon node uses its head from an earlier epoch as the checkpoint root. So the result is
+    /// true if `target.root` is a block from before `target.epoch`, and the beacon node announced that block as a non-optimistic head.
     pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
         let first_slot = window.spec().first_slot(target.epoch);
         self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
@@ -294,9 +296,12 @@ impl Endpoint {
 
     /// Whether the beacon node can be expected to return attestation data. False in two cases:
     ///
-    /// - Its latest request failed. It gets a second chance while a new request is pending, provided that all its failures were in one slot
-    ///   and it still reports its sync status.
-    /// - It looks hung: a request has been pending for a whole slot, and no other response or event has arrived recently.
+    /// - The beacon node looks hung. A request has been pending for a whole slot, and no response or event has arrived for a slot and a
+    ///   half.
+    /// - The latest request for attestation data failed.
+    ///
+    /// The second case allows a second chance while a new request is pending. For that, all failures since the last success must be in one
+    /// slot, and the beacon node must still report its sync status.
     pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
         // The errors of one slot do not end the wait for the next request.
@@ -306,12 +311,16 @@ impl Endpoint {
                 || is_within_timeout(self.last_response_at, now, window))
     }
 
-    /// Whether this beacon node takes part in the majority vote among this node's beacon nodes on the epoch's checkpoints.
+    /// Whether this beacon node takes part in the vote among the local beacon nodes on the checkpoints for `epoch`. It does in any of these
+    /// cases:
     ///
-    /// A responsive beacon node takes part. One that keeps returning errors is dropped after a short time, unless `insists` returns true.
+    /// - It is responsive.
+    /// - It has returned attestation data for `epoch`, and either that data is at most `GRACE_SLOTS` old or `epoch` is over.
+    /// - It began to fail less than a slot and a half ago, and still reports its sync status.
+    /// - It may be on a different fork from the others, and has sent some response within `GRACE_SLOTS`. A beacon node on a fork with few
+    ///   blocks may believe that it is syncing and return errors, although its fork is the valid one.
     ///
-    /// `insists` must return true if the beacon node may be on a different fork from the others. Its errors may then just mean that its
-    /// fork has so few blocks that it believes it is syncing. That fork could still be the valid one.
+    /// `insists` must return true if the beacon node may be on a different fork.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -330,14 +339,14 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether this beacon node and `other` are on different forks: `other` has reached the slot of this one's recent, verified head block,
-    /// but has not imported that block.
+    /// Whether this beacon node and `other` are on different forks. They are if this beacon node has a recent, verified head block, and
+    /// `other` has reached that block's slot without importing the block.
     ///
-    /// This relies on head events, so there are two special cases:
+    /// To show that `other` skipped the block, its head events must include one for an earlier slot, and one for the same or a later slot.
+    /// Without both events, `in_doubt` decides.
     ///
-    /// - If the events from `other` do not cover that slot, `in_doubt` is returned.
-    /// - If this beacon node has sent no timely head event, only its head's slot is used. The result is true if the events from `other`
-    ///   show no block in that slot.
+    /// If this beacon node announced its head late or not at all, only the head slot from its sync status is used. The result is then true
+    /// if `other` announced heads before and after that slot, but none for that slot.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -369,7 +378,10 @@ impl Endpoint {
         self.status.is_some_and(|status| status.lacks_execution)
     }
 
-    /// Whether the beacon node's announced heads are untrustworthy, because it is unreliable or on another fork.
+    /// Whether the beacon node's head events should not be trusted. There are two cases:
+    ///
+    /// - The beacon node responds, but returns no attestation data for the heads that it announces.
+    /// - The beacon node is on a different branch of the chain from this node's other beacon nodes.
     pub(super) fn is_suspect(&self) -> bool {
         let misleads = |condition| matches!(condition, Condition::OtherFork | Condition::Unreliable);
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
@@ -397,9 +409,9 @@ impl Endpoint {
 
 /// Whether `since` is less than a slot and a half ago. False for `None`.
 ///
-/// This timeout decides when to stop waiting for a hung or failing beacon node. It is longer than the gap between two sync status
-/// responses, which is about one slot. But it expires before the validator client gives up on the attestation, so that the duty can still
-/// go ahead.
+/// A slot and a half is how long this node keeps waiting for attestation data from a hung or failing beacon node. The time must be longer
+/// than the normal gap between two sync status responses, about one slot. It must also be shorter than a validator client's wait for
+/// attestation data, so that the duty can still go ahead.
 fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

@@ -30,9 +30,10 @@ pub struct ClientRisk {
     pub client: ClientCode,
     /// The harm that a bug in this client could cause.
     pub harm: Harm,
-    /// The cluster nodes that a bug in `self.client` would affect. These are the nodes that would follow an invalid fork.
+    /// The cluster nodes that a bug in `self.client` would affect:
     ///
-    /// If `harm` is [`Harm::Stop`], the list also has the nodes that would merely stop attesting.
+    /// - If `harm` is `WrongFork`, the nodes that would vote for the invalid fork.
+    /// - If `harm` is [`Harm::Stop`], the nodes that would either follow the invalid fork or stop attesting.
     pub nodes: Vec<PeerIndex>,
     /// The nodes that are advised to switch away from this client. They are a minimal set whose switch would reduce the harm that a bug in
     /// the client could do to the cluster.
@@ -91,8 +92,11 @@ fn nodes(reports: &[Option<BeaconReport>]) -> impl Iterator<Item = (PeerIndex, O
     (0..=u8::MAX).map(PeerIndex).zip(reports.iter().map(Option::as_ref))
 }
 
-/// Returns the risk that a bug in `client` poses to the cluster, if any. Assumes that all beacon nodes with this client follow an invalid
-/// fork. A cluster node follows that fork too if the buggy beacon nodes win the majority vote among its own beacon nodes.
+/// Works out whether a bug in `client`, a consensus or execution client, could stop the cluster or make it attest to an invalid fork.
+/// Returns `None` if the bug could do neither.
+///
+/// Assumes that all beacon nodes with this client follow an invalid fork. A cluster node follows that fork too if the buggy beacon nodes
+/// win the vote among its own beacon nodes.
 fn risk(
     reports: &[Option<BeaconReport>],
     threshold: usize,

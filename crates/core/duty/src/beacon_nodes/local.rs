@@ -29,8 +29,8 @@ const SLOW_NS: i64 = 200_000_000;
 pub struct Ranking {
     /// The beacon nodes to query first, best first.
     pub preferred: Vec<BeaconNodeId>,
-    /// The beacon nodes to query only after all those in the `preferred` field have failed, best first. A "block not found" response does
-    /// not count as a failure.
+    /// The beacon nodes to try, best first, after a request has failed or timed out on all of the `preferred` ones. A "block not found"
+    /// response is an answer rather than a failure, so the request then does not go to these.
     pub reserve: Vec<BeaconNodeId>,
     /// The beacon nodes that are on a different fork from the one that most of this node's beacon nodes follow. They receive submissions,
     /// but no queries about the chain. All of them also appear in the `reserve` field, which lists the beacon nodes to try last.
@@ -53,12 +53,12 @@ pub struct EndpointDetail {
     pub latency_ns: Option<i64>,
 }
 
-/// Explains a harmless mismatch between the attestation target proposed in cluster consensus and the one that this node's beacon nodes
-/// returned. The target changes when the epoch's first block arrives, so one of the two may simply predate that block.
+/// Says which attestation target is outdated, when a peer's proposed target differs from this node's only because of timing. The target
+/// changes when the epoch's first block arrives, so data fetched before and after that block can differ harmlessly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The peer's target is up to date, and this node's is outdated. This node fetched its attestation data before its beacon nodes had
-    /// verified the epoch's first block. They would now return the same target as the peer.
+    /// The peer's target is up to date, and this node's is outdated. This node fetched its attestation data before the epoch's first block
+    /// was verified. Its beacon nodes have since verified that block, so their present target matches the peer's.
     Present,
     /// The attestation target that a peer proposed in consensus is outdated, and this node's is current. This node's beacon nodes had the
     /// same target as the peer until they received the epoch's first block.
@@ -106,9 +106,11 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Applies `change` to one beacon node's state. Then, for each beacon node's latest non-optimistic head, records which other local
-    /// beacon nodes have also had that block in their chain. A beacon node whose head the others once had is merely lagging, not on another
-    /// fork.
+    /// Applies `change` to the state of beacon node `id`. Then records, for each beacon node's latest non-optimistic head, which other
+    /// local beacon nodes have had that block as a head or checkpoint.
+    ///
+    /// That record tells lag from a fork. If another beacon node has had the block and moved on, the beacon node that still has the block
+    /// as its head is merely lagging.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -169,8 +171,10 @@ impl LocalBeaconNodes {
         is_followed
     }
 
-    /// Returns true if `head` should replace the followed head. A newer block wins as soon as one beacon node has it. Within a slot, the
-    /// block that more beacon nodes have wins.
+    /// Returns true if this node should adopt `head`, just announced by beacon node `id`, as its current chain head.
+    ///
+    /// In general, a block with a later slot wins as soon as one beacon node has it. Between two blocks with the same slot, a verified
+    /// block beats an optimistic one. After that, the block that more beacon nodes have wins.
     fn is_better(&self, id: BeaconNodeId, head: &Head) -> bool {
         let may_verify =
             |other: &Endpoint| other.is_sound() && other.head().is_some_and(|own| own.root != head.root);
@@ -211,8 +215,11 @@ impl LocalBeaconNodes {
         self.endpoints.iter().find_map(|endpoint| endpoint.announced(block)).map(|head| head.slot)
     }
 
-    /// Returns the beacon node's head slot. This is the later of two slots: that of its latest head event, and that of the block in its
-    /// latest attestation data. If the second is unknown, the head slot from its sync status takes that place.
+    /// Returns the slot of the beacon node's head. This is the later of:
+    ///
+    /// - The slot in its latest head event.
+    /// - The slot of the block that its latest attestation data votes for. If that slot is unknown or the beacon node is unreliable, the
+    ///   head slot in its sync status is used instead.
     pub(crate) fn head_slot(&self, id: BeaconNodeId) -> Option<Slot> {
         let endpoint = self.get(id)?;
         let served = match endpoint.latest_vote() {
@@ -301,11 +308,14 @@ impl LocalBeaconNodes {
         self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect()
     }
 
-    /// Returns the epoch's source and target checkpoints that win the vote among this node's own beacon nodes. `now` determines which
-    /// beacon nodes have responded recently enough to vote.
+    /// Returns the source and target checkpoints for `epoch` that win the vote among this node's beacon nodes, based on their attestation
+    /// data.
     ///
-    /// Returns `None` if none has voted, if a pending response could still change the winner, or if fewer beacon nodes agree than the
-    /// configured quorum.
+    /// A beacon node that stops responding is eventually left out. But data that it has already returned counts for `GRACE_SLOTS` more
+    /// slots, or without limit if `epoch` is over.
+    ///
+    /// Returns `None` if no beacon node has returned data, if a pending response could still change the result, or if fewer beacon nodes
+    /// agree than the configured quorum.
     pub(crate) fn confirmed(&self, epoch: Epoch, now: Time) -> Option<Checkpoints> {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
@@ -313,10 +323,11 @@ impl LocalBeaconNodes {
     /// Checks whether a proposed attestation's target differs from this node's only because of timing. The target changes when the epoch's
     /// first block arrives, so two honest nodes can briefly disagree. `checkpoints` holds the proposed source and target.
     ///
-    /// Returns `Present` if this node's target is the outdated one, and `Previous` if the proposed target is. Returns `None` if timing does
-    /// not explain the difference, or if the sources differ too.
+    /// - `Present`: the proposed target is what the local beacon nodes would return now, so this node's data is outdated.
+    /// - `Previous`: the proposed target is what they had before that block, so the proposal is outdated.
+    /// - `None`: timing does not explain the difference, or the sources differ too.
     ///
-    /// The local beacon nodes decide by majority, so one that has accepted an invalid block is outvoted.
+    /// If the local beacon nodes disagree, they vote as in `confirmed`. So two of them can outvote one that has imported an invalid block.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -341,35 +352,40 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Returns true if most of this node's beacon nodes satisfy the predicate `holds`. Only those that have a say in the checkpoints for
-    /// `epoch` are counted. Returns false while a pending response could still change the outcome.
+    /// Takes a yes-or-no vote among this node's beacon nodes, and returns true if yes wins. A beacon node votes yes if its state satisfies
+    /// the predicate `holds`.
     ///
-    /// The counting follows `elect`: backup beacon nodes are counted only if no main one is, and the configured order breaks ties. If a
-    /// quorum is configured, at least that many beacon nodes must agree.
+    /// The voters, the tie-break and the quorum are the same as in the vote on the checkpoints for `epoch` (see `confirmed`). So a beacon
+    /// node votes only once it has returned attestation data for `epoch`. The result is false while a pending response could change the
+    /// winner.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
         elect(&ballots, self.rules.quorum) == Some(true)
     }
 
-    /// Returns true if no local beacon node is responding. This node then has nothing to check the source and target checkpoints against,
-    /// and may sign those that the cluster decided.
+    /// Returns true if every local beacon node has dropped out of the vote on the checkpoints for `epoch`, as in an outage. This node then
+    /// does not wait for its beacon nodes to confirm the source checkpoint before it signs what the cluster decided.
     ///
-    /// Always false if `BeaconRules::quorum` is set. That setting requires a minimum number of local beacon nodes to confirm the
-    /// checkpoints, even while they are down.
+    /// Always false if `BeaconRules::quorum` is set, so that an outage does not waive that source check. The check runs only if the signing
+    /// threshold is above the consensus quorum.
     pub(crate) fn has_no_opinion(&self, epoch: Epoch, now: Time) -> bool {
         self.rules.quorum.is_none() && self.checkpoint_ballots(epoch, now).is_empty()
     }
 
-    /// Whether the beacon node has stopped importing blocks: another beacon node has had the same head, and has since moved past it. A
-    /// beacon node with even one block that no other has is on a fork, and does not count as stalled.
+    /// Whether the beacon node is stuck at an old block. True if another beacon node once had that same block, and has since announced at
+    /// least `BEHIND_SLOTS` newer heads.
+    ///
+    /// If no other beacon node has had the block, the result is false. The beacon node may then be following a different fork, rather than
+    /// failing to import blocks.
     fn is_stalled(&self, id: BeaconNodeId, endpoint: &Endpoint) -> bool {
         let Some((slot, tip)) = self.head_slot(id).zip(endpoint.tip) else { return false };
         let mut sharers = self.all().filter(|(other, _)| tip.is_shared_with(*other));
         sharers.any(|(_, other)| !other.is_unreliable() && other.heads_after(slot) as u64 >= BEHIND_SLOTS)
     }
 
-    /// Whether the beacon node is missing another beacon node's latest blocks, without having a branch of its own.
+    /// Whether the beacon node is merely lagging: its head is at least `BEHIND_SLOTS` behind the newest head of a reliable local beacon
+    /// node, and it is not on a different fork.
     fn is_trailing(&self, id: BeaconNodeId, now: Time) -> bool {
         let reliable = self.all().filter(|(_, other)| !other.is_unreliable());
         let newest = reliable.filter_map(|(other, _)| self.head_slot(other)).max();
@@ -383,17 +399,19 @@ impl LocalBeaconNodes {
         believed.filter_map(|id| self.head_slot(id)).filter(|slot| *slot <= self.window.slot_at(now)).max()
     }
 
-    /// Whether all local beacon nodes are missing blocks that peers have had for some time. `of_peers` is a slot that the peers' heads have
-    /// reached.
+    /// Whether the local beacon nodes lag the peers: even their newest head is at least `BEHIND_SLOTS` behind `of_peers`. Heads that this
+    /// node does not trust are left out. False if either slot is unknown.
+    ///
+    /// `of_peers` is a slot that several peers' heads have reached: two peers in a cluster of four.
     pub(crate) fn are_behind(&self, of_peers: Option<Slot>, now: Time) -> bool {
         lag(self.best_slot(now), of_peers) >= BEHIND_SLOTS
     }
 
-    /// Returns the slot that a healthy beacon node's head should have reached. This is the later of the best local head and `of_peers`, a
-    /// slot that an honest peer's head has reached.
+    /// Returns the slot that a healthy beacon node's head should have reached. This is the later of the newest local head and `of_peers`, a
+    /// slot that an honest peer's head has reached. Returns `None` if both are unknown.
     ///
-    /// If `of_peers` is `None`, returns the slot of the best local head. But if that head is at least `BEHIND_CLOCK_EPOCHS` epochs old,
-    /// returns the current slot instead.
+    /// Without `of_peers`, only the clock can show that all local beacon nodes are behind. So in that case, if the newest local head is at
+    /// least `BEHIND_CLOCK_EPOCHS` epochs old, the result is the current slot.
     fn expected_slot(&self, of_peers: Option<Slot>, now: Time) -> Option<Slot> {
         let best = self.best_slot(now);
         let present = self.window.slot_at(now);
@@ -445,11 +463,11 @@ impl LocalBeaconNodes {
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
-    /// Returns the beacon nodes that disagree with the majority of this node's beacon nodes, by having different checkpoints or being on a
-    /// different fork. Two beacon nodes are on different forks if one has a block, and the other has passed that block's slot without
-    /// importing it.
+    /// Returns the local beacon nodes that disagree with the majority, by having different checkpoints or being on a different fork. Two
+    /// beacon nodes are on different forks if one has a block, and the other has passed that block's slot without importing the block.
     ///
-    /// A beacon node that merely lags is not listed, and no other is listed just for differing from it.
+    /// A beacon node that lags by at least `BEHIND_SLOTS` on the same chain is not listed. A view that only such lagging beacon nodes hold
+    /// does not get the others listed either. A lag of one slot is not excused.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
@@ -495,8 +513,11 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Ranks the beacon nodes by condition, then by whether they have the head that this node follows. A beacon node that has just
-    /// recovered keeps its lower rank for some slots, but only while another one is healthy.
+    /// Returns the order in which to query the beacon nodes, healthiest first. Among equally healthy ones, those that have the head that
+    /// this node follows come first.
+    ///
+    /// A beacon node that has just recovered still ranks as unhealthy for 2 to 32 slots, depending on how often it has failed. That delay
+    /// applies only while another beacon node is healthy.
     pub(crate) fn ranking(&self) -> Ranking {
         let quickest = self.endpoints.iter().filter_map(|endpoint| endpoint.latency_ns).min().unwrap_or(0);
         let followed = self.followed.map(|(_, head)| head.root);

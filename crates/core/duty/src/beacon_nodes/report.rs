@@ -7,11 +7,11 @@ use super::condition::Condition;
 
 /// The role that the operator has configured for a beacon node. `Main` has the highest priority, then `Fallback`, then `Spare`.
 ///
-/// This node accepts the source and target checkpoints that the most beacon nodes report. Only the highest role with a usable beacon node
-/// takes part in that vote. So fallbacks count only if no main beacon node is usable.
+/// Phalanx attests with the source and target checkpoints that most of its main beacon nodes report. If no main beacon node is usable, it
+/// counts the fallbacks instead, and failing those, the spares. Fallbacks are queried all the time, and spares only when needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A primary beacon node, which takes priority over fallbacks and spares. This node attests with the source and target checkpoints that
+    /// A beacon node for normal use, which takes priority over the backups. Phalanx attests with the source and target checkpoints that
     /// most of its main beacon nodes report.
     Main,
     /// A fallback beacon node. It is subscribed to and queried like a main one. But it has a say in which source and target checkpoints
@@ -81,11 +81,11 @@ pub struct SyncStatus {
     pub lacks_execution: bool,
 }
 
-/// The report that a node sends to its peers about its beacon nodes. It contains no addresses.
+/// The report that a node sends to its peers about its beacon nodes: their clients, health and checkpoints. It contains no addresses.
 ///
-/// A false report can trigger a warning, such as of a chain split. It can also defeat the `two_clients` setting, which requires different
-/// clients to agree on an attestation's source and target checkpoints. But it can never make the receiver accept checkpoints that the
-/// receiver's own beacon nodes do not support.
+/// A false report can trigger a warning, such as of a chain split. It can also fake the agreement of a second client, which the receiver's
+/// `two_clients` setting requires. But it can never make the receiver accept checkpoints that the receiver's own beacon nodes do not
+/// support.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconReport {
     /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
@@ -93,7 +93,8 @@ pub struct BeaconReport {
     /// The current epoch's source and target checkpoints that the sender accepts, because they won the vote among its beacon nodes. `None`
     /// if the sender has not accepted any.
     pub confirmed: Option<Checkpoints>,
-    /// The slot of the newest head that the sender follows.
+    /// The highest head slot among the sender's beacon nodes. A beacon node that is on another fork is left out. An unreliable one is left
+    /// out only while another of the sender's beacon nodes is healthy.
     pub head_slot: Option<Slot>,
     /// How many of the sender's beacon nodes must agree on the checkpoints: its [`BeaconRules::quorum`] setting.
     pub quorum: Option<u8>,
@@ -106,8 +107,10 @@ impl BeaconReport {
     /// The maximum number of beacon nodes that a node lists in its `BeaconReport` to its peers.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether two reports are equal in the fields that are used to detect a chain split. These are the confirmed checkpoints, and each
-    /// beacon node's checkpoints and `is_trailing` flag.
+    /// Whether two reports are equal in the fields that are used to detect a chain split:
+    ///
+    /// - The checkpoints that the report's sender has accepted (`confirmed`).
+    /// - For each beacon node, its checkpoints, and whether to ignore them because it is lagging or unhealthy (`is_trailing`).
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
         let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))
@@ -121,11 +124,14 @@ pub struct EndpointReport {
     pub role: Role,
     /// The consensus client that this beacon node runs, and the execution client behind it.
     pub clients: Clients,
-    /// The beacon node's health, as assessed by the sender.
+    /// The beacon node's health, as assessed by the cluster node that uses it and sends this report.
     pub condition: Condition,
     /// The beacon node's checkpoints for the current epoch.
     pub checkpoints: Option<Checkpoints>,
-    /// True if the beacon node is behind or unhealthy, and in either case is not on a fork of its own. Its checkpoints are then ignored
-    /// when looking for a chain split.
+    /// True if this beacon node's checkpoints may just be out of date, and so are no evidence of a chain split. That is the case if the
+    /// beacon node is unhealthy, or lags behind its operator's other beacon nodes.
+    ///
+    /// A fork overrides both conditions. The field is false if this beacon node has a recent block that another of the operator's beacon
+    /// nodes has skipped.
     pub is_trailing: bool,
 }

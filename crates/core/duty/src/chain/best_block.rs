@@ -13,8 +13,8 @@ const INCREDIBLE_FACTOR: u64 = 1_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate {
     pub(crate) parent: Root,
-    /// True if the block builds on the execution payload that its parent block committed to. From Gloas on, a block can skip that payload
-    /// and build on an earlier one. False if it does so, or if this is unknown.
+    /// True if the block is known to build on its parent block's execution payload. From Gloas on, a block can skip that payload and build
+    /// on an earlier one.
     pub(crate) keeps_parents_payload: bool,
     pub(crate) is_from_builder: bool,
     pub(crate) payload_gwei: Option<u64>,
@@ -27,11 +27,12 @@ impl Candidate {
     }
 }
 
-/// Returns the index of the block to propose, or `None` if there are no candidates. `candidates` must be ordered by beacon node, best
-/// first. These rules apply in order:
+/// Returns the index of the block to propose, or `None` if there are no candidates. Each candidate comes from one beacon node, and
+/// `candidates` must list the highest-ranked beacon node's block first. These rules apply in order:
 ///
 /// 1. Keep the blocks with the most common parent. In a tie, prefer the parent that is this node's `head`, and then the one listed first.
-/// 2. Prefer blocks that build on their parent's payload, because the chain would orphan the others.
+/// 2. Prefer blocks that build on their parent's payload. From Gloas on, a block may skip that payload. But if the payload arrived in time,
+///    fork choice would orphan such a block.
 /// 3. Prefer the highest block value, as reported by the beacon node. Implausibly high values rank last.
 /// 4. Prefer the block listed first.
 ///

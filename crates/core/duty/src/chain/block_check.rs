@@ -52,33 +52,35 @@ pub struct BlockCheck {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The first stage: requests the header with this root, to learn whether the beacon node knows the block and has verified it.
+    /// The first stage of checking a block that a consensus proposal refers to, such as an attestation's head. Holds the block's root. The
+    /// stage requests the block's header, to learn whether the beacon node knows the block and has verified it.
     Block(Root),
-    /// The stage that tests whether the block with this header is on the beacon node's canonical chain. That block is the head that a
-    /// proposed attestation votes for, or one of its ancestors.
+    /// Tests whether the block with this header is on the beacon node's canonical chain. The check of a proposed attestation runs this test
+    /// on the attestation's head. If the head is not canonical, the check tests its parent, and so on back to the target checkpoint.
     ///
-    /// The test requests the canonical header at the same slot, and compares the roots. A request by root would not do, because some beacon
-    /// nodes then report every block as canonical.
+    /// The test requests the canonical header at the block's slot, and compares the roots. Requesting the header by root and reading its
+    /// `canonical` flag would not do, because some beacon nodes always set that flag.
     Canonical(BlockHeader),
     /// The stage that requests this header's parent, to walk back from the block being checked towards its target checkpoint.
     Parent(BlockHeader),
     /// The step in checking a proposed block's parent that requests the beacon node's head. If that head is newer than the parent but older
     /// than the proposed block, the proposal would orphan it.
     Head,
-    /// The proposed block is known to orphan the beacon node's head. This stage requests the head's parent, which has this root, to see
-    /// whether it would be orphaned too.
+    /// The stage that finds out whether the proposed block would orphan just the beacon node's head, or the head's parent too. Holds the
+    /// root of the head's parent.
     ///
-    /// The search ends there, because validation only distinguishes one orphaned block from several.
+    /// The check looks no further back, because validation only distinguishes between zero, one, and two or more orphaned blocks.
     BeforeHead(Root),
 }
 
 type Progress = ControlFlow<(BlockStatus, BlockPosition), BlockCheck>;
 
 impl BlockCheck {
-    /// Starts checking whether the beacon node knows `block`, and where that block lies in its chain.
+    /// Starts a check of `block`, a block that a consensus proposal for `duty` refers to. The check finds out whether the beacon node knows
+    /// `block`, and one more fact:
     ///
-    /// If a block was proposed in consensus for `duty`, `block` is its parent. If attestation data was proposed, `block` is the head that
-    /// it votes for.
+    /// - If a new block was proposed, `block` is the parent. The check counts the blocks that the proposal would orphan.
+    /// - If attestation data was proposed, `block` is the head that the data votes for. The check finds that head's target checkpoint.
     pub fn new(duty: Duty, block: Root, spec: &Spec) -> BlockCheck {
         let first_slot = spec.first_slot(spec.epoch_of(duty.slot));
         BlockCheck { duty, first_slot, slot: duty.slot, stage: Stage::Block(block) }
@@ -94,10 +96,11 @@ impl BlockCheck {
         }
     }
 
-    /// Advances the check with the header that `BlockCheck::query` asked for. Pass `None` if there is no such block or the request failed.
+    /// Takes the header that `BlockCheck::query` asked for, and advances the check of a block that a consensus proposal refers to. Pass
+    /// `None` if there is no such header or the request failed. If the first request gets `None`, the block counts as unknown.
     ///
-    /// Returns `Continue` if another header is needed, such as the block's parent. Otherwise returns `Break` with the result: whether the
-    /// beacon node knows the block being checked, and where that block is in its chain.
+    /// Returns `Continue` if another header is needed. Otherwise returns `Break` with the result: whether the beacon node knows the block,
+    /// and where the block lies in the beacon node's chain.
     pub fn on_header(self, header: Option<BlockHeader>) -> Progress {
         match self.stage {
             Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {
@@ -135,11 +138,12 @@ impl BlockCheck {
         }
     }
 
-    /// Takes one step in the search for the target checkpoint of the block that a proposed attestation votes for. The search walks back
-    /// from that block through its parents, and has reached `ancestor`.
+    /// Takes one step in the search for a proposed attestation's target checkpoint. The search walks back from the attestation's head
+    /// through its parents, and has reached `ancestor`.
     ///
-    /// If `ancestor` is at or before the epoch's first slot, it is the checkpoint. Otherwise the next request tests whether it is
-    /// canonical. If so, the search can stop, because the rest of the way back is the beacon node's own chain, with the same target.
+    /// If `ancestor` is at or before the epoch's first slot, it is the checkpoint, and the result is `Break`. Otherwise the result is
+    /// `Continue`, to ask the beacon node whether `ancestor` is canonical. A canonical ancestor ends the search, because it has the same
+    /// target as the beacon node's own chain. Any other ancestor leads on to its parent.
     fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
         if ancestor.slot > self.first_slot {
             self.continue_with(Stage::Canonical(ancestor))

@@ -8,11 +8,11 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// For how long after an aggregation duty starts the node may repeat its beacon node request for aggregates. It repeats the request if more
-/// validators turned out to be aggregators while the first was in flight.
+/// The time limit for requesting aggregates from the beacon node a second time, counted from the start of the aggregation duty.
 ///
-/// A request sent after this time might not return within the first consensus round, which would delay the aggregates that were already
-/// fetched.
+/// A validator is known to be an aggregator only once the nodes' partial selection proofs have been combined. If that happens while a
+/// request is in flight, the response lacks that validator's aggregate, so this node requests again. After the time limit, a new request
+/// might not return within the first consensus round, and would delay the aggregates already fetched.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
@@ -46,8 +46,10 @@ impl Engine {
         self.duties.get(&duty).is_some_and(|state| matches!(state.phase, Phase::AwaitingSelection))
     }
 
-    /// Whether a payload attestation is due, but this node has not started consensus on it for lack of final data. The local beacon node
-    /// has either returned no data, for example because it has not seen the slot's block, or returned data that may still change.
+    /// Whether this node has put off consensus on a payload attestation, because its beacon node has provided no data to propose.
+    ///
+    /// For example, the beacon node may not have seen the slot's block, or its answer could still change because the payload may yet
+    /// arrive.
     pub(super) fn awaits_block(&self, duty: Duty) -> bool {
         let awaits = |state: &DutyState| matches!(state.phase, Phase::AwaitingBlock | Phase::WithoutBlock);
         self.duties.get(&duty).is_some_and(awaits)
@@ -69,19 +71,21 @@ impl Engine {
         }
     }
 
-    /// Remembers which aggregators this node is requesting aggregates or sync contributions for. If more validators are selected as
-    /// aggregators while the beacon node request is in flight, the node can then notice and repeat it.
+    /// Remembers the parameters of the beacon node request for aggregates or sync contributions that is being sent.
+    ///
+    /// More validators may turn out to be aggregators while the request is in flight. The stored parameters let this node notice that the
+    /// response is incomplete, and request again.
     pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
         if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);
         }
     }
 
-    /// Whether to repeat the beacon node request for aggregates that has just ended. True if more validators' selection proofs made them
-    /// aggregators in the meantime, and there is time for another request.
+    /// Whether to request aggregates from the beacon node again. True if more validators turned out to be aggregators while the last
+    /// request was in flight, and there is time for another request.
     ///
-    /// This happens with Teku's validator client, which sends its selection proofs at the last moment, so that they complete in several
-    /// batches.
+    /// This happens with Teku's validator client, which sends its partial selection proofs at the last moment. The proofs are combined in
+    /// several batches, and the request may go out before the last batch is ready.
     pub(super) fn has_missed_aggregators(&self, duty: Duty) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let (Some(requested), Some(started)) = (&agreement.own.requested, agreement.started) else {
@@ -104,11 +108,11 @@ impl Engine {
         true
     }
 
-    /// Subscribes the beacon nodes to the attestation subnets of this cluster's aggregators in `slots`. `is_wanted` filters the
-    /// aggregators.
+    /// Tells the beacon nodes which of the cluster's validators are aggregators in `slots`, by subscribing them to their attestation
+    /// subnets. Only aggregators that match `is_wanted` are included.
     ///
-    /// Some validator clients subscribe before they know which validators are selected, and some beacon nodes collect attestations only for
-    /// subscribed aggregators.
+    /// Some validator clients subscribe before they know which validators are selected, so their subscriptions name no aggregators. Some
+    /// beacon nodes then collect no attestations, and would have nothing to aggregate.
     pub(super) fn subscribe_aggregators(
         &self,
         slots: impl IntoIterator<Item = Slot>,
@@ -131,7 +135,11 @@ impl Engine {
         }
     }
 
-    /// Resumes aggregation once the attestation data is decided, or once the sync committee messages are complete.
+    /// Continues consensus on aggregate attestations or sync contributions, by fetching this node's own data and validating the peers'
+    /// proposals. Does nothing unless consensus on `duty` is running.
+    ///
+    /// Both steps need to know what is being aggregated. So call this when the cluster has decided the slot's attestation data, or has
+    /// combined the signatures of its sync committee messages.
     pub(super) fn resume_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.is_agreeing(duty) {
             self.fetch_own_value(duty, out);

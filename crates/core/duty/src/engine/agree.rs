@@ -56,13 +56,14 @@ impl Engine {
         }
     }
 
-    /// Stores the `values` (such as blocks or attestation data) attached to a consensus message, and records the hashes in the message
-    /// whose data this node still lacks.
+    /// Stores the `values`, such as blocks, that came attached to a consensus message. The message refers to values by hash. Any value that
+    /// is still missing is noted, so that it can be requested from peers.
     ///
-    /// Returns false if the caller must ignore the message. That happens in two cases:
+    /// Returns false if the caller must ignore the message:
     ///
-    /// - Data is missing, and this node is configured for Charon's protocol, which cannot request it.
-    /// - The signer put a hash in a field that its kind of message does not use, which no honest node does.
+    /// - A value is missing, and this node is configured for Charon's protocol, which cannot request values.
+    /// - The node that signed the message (not necessarily `from`) put a hash in an unused field, such as `prepared_value` in a COMMIT. No
+    ///   honest node does that.
     fn keep_values(
         &mut self,
         duty: Duty,
@@ -137,7 +138,9 @@ impl Engine {
         }
     }
 
-    /// Proposes this node's value if it leads the current round. It does not propose earlier, because the value may still change.
+    /// Proposes this node's own value, such as its block or attestation data, if this node leads the current consensus round.
+    ///
+    /// The value is not proposed before this node's turn as leader, because a later response from a beacon node may still replace it.
     pub(super) fn propose_if_leader(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let leads = |agreement: &Agreement| {
             agreement.leader() == self.config.me

@@ -24,8 +24,7 @@ use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
-    /// The next slot in which to request attestation data from this node's beacon nodes, to compare their source and target checkpoints.
-    /// `next_review` is the next slot in which to reassess their health.
+    /// The next slot in which to poll this node's beacon nodes for their source and target checkpoints.
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
@@ -113,8 +112,11 @@ impl Engine {
         self.handle_checkpoints_change(out);
     }
 
-    /// Called after a beacon node has returned attestation data or failed to, which may change the checkpoints that the local beacon nodes
-    /// agree on. Re-evaluates everything that depends on those checkpoints.
+    /// Acts on a possible change in the source and target checkpoints that this node's beacon nodes report. Call this whenever a beacon
+    /// node has returned attestation data or failed to.
+    ///
+    /// New checkpoints are sent to the peers. Attestations that are still in consensus are validated again. Decided attestations that were
+    /// held back by doubts about their checkpoints get another try at being signed.
     pub(super) fn handle_checkpoints_change(&mut self, out: &mut Vec<Output>) {
         if self.beacon.local.len() == 0 {
             return;
@@ -205,12 +207,16 @@ impl Engine {
         }
     }
 
-    /// Whether this node may vote in consensus for a leader's attestation data, although its own data has a different target checkpoint.
-    /// This happens when an epoch's first block is late, and only one of the two nodes had seen it.
+    /// Whether this node may vote for the attestation data in `value`, although its target checkpoint differs from the one that this node
+    /// fetched.
     ///
-    /// - If the leader had seen the block, its data is accepted only once this node's beacon nodes have verified the block too.
-    /// - If the leader had not, its data would earn only the source reward. It is accepted only if a quorum has already voted for it,
-    ///   because QBFT may then allow no other data to be proposed.
+    /// Targets differ when an epoch's first block is late, and only some nodes have seen it. `value` can be tolerated only in two cases:
+    ///
+    /// - Its target is the late block, and this node's beacon nodes have since verified that block.
+    /// - Its target is the block before, and a quorum of nodes has proposed or voted for `value`. Such data earns only the source reward.
+    ///   But QBFT makes later leaders repeat a value that a quorum has prepared, so rejecting it could stall consensus.
+    ///
+    /// In both cases, the source checkpoint must match this node's, and `--two-client-rule` still applies.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let Some(data) = value.content.attestation_data() else { return false };
@@ -246,12 +252,13 @@ impl Engine {
             || self.has_outdated_target(agreement)
     }
 
-    /// Whether this node's attestation data has the wrong target, because the epoch's first block arrived after the data was fetched.
+    /// Whether this node should not propose its attestation data, because the target is outdated. That happens when the epoch's first block
+    /// arrives after the data was fetched.
     ///
-    /// Proposing such data in consensus wastes time. Peers with that block reject it, so the round runs until it times out. That takes
-    /// longer than if nothing were proposed, because QBFT doubles a round's timeout once its leader has proposed.
+    /// Peers that have seen the block would reject the data, so the round would run until it times out. QBFT doubles a round's timeout once
+    /// the leader has proposed, so it is quicker to propose nothing.
     ///
-    /// From half a slot after the attestation is due, this returns false, because a wrong target is then better than no attestation.
+    /// Always false from half a slot after the attestation is due. By then, a wrong target is better than no attestation.
     pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
         agreement.own.attestation.is_some_and(|own| {
             let due = self.window.due(Duty::new(own.slot, DutyKind::Attester));

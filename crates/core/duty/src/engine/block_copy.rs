@@ -52,11 +52,13 @@ impl Engine {
         }
     }
 
-    /// Handles a peer's request for the full block that this node built. Peers request it when they do not see it on chain.
+    /// Handles a peer's request for the full version of a block that this node built.
     ///
-    /// Up to f peers, the number of faulty nodes tolerated, may be Byzantine or have faulty beacon nodes. So it takes f + 1 requests to
-    /// show that publication failed. The peer whose request reaches that count gets the only copy, and publishes it. The other requesters
-    /// get no response.
+    /// This node publishes the block itself, but cannot tell whether the block reached the network. So peers that do not see the block on
+    /// chain ask for a copy, in order to publish it. Up to f peers may be Byzantine or have faulty beacon nodes, so it takes f + 1 requests
+    /// to show that publication failed.
+    ///
+    /// Only one copy is sent, to the peer whose request reaches that count. If that peer fails to publish too, the block is lost.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,
@@ -78,9 +80,10 @@ impl Engine {
         }
     }
 
-    /// Publishes a full block received from a peer, unless it has appeared on chain in the meantime. The cluster signed only the blinded
-    /// block, so only the node that built it had the payload. This node requested the full block because that node seemed to have failed to
-    /// publish it.
+    /// Publishes the full block that a peer sent at this node's request, unless the block has appeared on chain in the meantime.
+    ///
+    /// The cluster signs only the blinded block, and the node that built the block keeps the payload. If that node's own publication seems
+    /// to have failed, for example because its beacon node has no peers, it hands over the full block for another node to publish.
     pub(super) fn handle_whole_block(
         &mut self,
         from: PeerIndex,

@@ -99,10 +99,12 @@ impl Engine {
         }
     }
 
-    /// Starts a payload attestation duty by requesting its data from the beacon node. The request is repeated while the slot's block may
-    /// still arrive. If the slot stays empty, no payload attestation is needed, so no consensus runs and no duty is missed.
+    /// Starts a payload attestation duty by requesting its data from the beacon node. Consensus is put off until the data arrives, and the
+    /// request is repeated while the slot's block may still come. An empty slot needs no payload attestation, so no consensus runs and no
+    /// duty is missed.
     ///
-    /// If the duty already has a consensus instance, this node joins it at once.
+    /// If a peer has already started consensus on the duty, this node requests the data too, but joins consensus without waiting for the
+    /// response.
     fn await_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.duties.agreement(&duty).is_some() {
             return self.begin_agreement(duty, out);
@@ -157,8 +159,8 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Start, out);
     }
 
-    /// Returns one `Assignment` for each signature that this node would produce for the duty. It names the validator, and also the
-    /// subcommittee for sync contributions.
+    /// Lists the signatures that the duty requires from this node, with one `Assignment` per signature. Each `Assignment` names the
+    /// validator, and for a sync contribution also the subcommittee.
     pub(super) fn assignments(&self, duty: Duty) -> Vec<Assignment> {
         steps(duty.kind).assignments(self.view(), duty.slot)
     }
@@ -209,8 +211,11 @@ impl Engine {
         out.push(request);
     }
 
-    /// Returns the time to which the block request must be postponed because this node's clock is ahead of its peers', or `None` if it need
-    /// not wait. The node waits until the slot is about to start for a quorum of nodes, since consensus cannot decide before then anyway.
+    /// Returns when to request the block from the beacon node, if this node's clock is so far ahead that the request must wait. Otherwise
+    /// returns `None`.
+    ///
+    /// Consensus cannot decide until the slot has started by the clocks of a quorum of nodes. The request goes out 250 ms
+    /// (`EARLY_REQUEST_NS`) before that moment.
     fn postponed_request(&self, duty: Duty) -> Option<Time> {
         if duty.kind != DutyKind::Proposer {
             return None;

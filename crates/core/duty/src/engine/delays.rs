@@ -15,8 +15,9 @@ const SIGNING_PART: i64 = 12;
 impl Engine {
     /// Records the time at which this node asks the slashing DB for permission to sign the duty.
     ///
-    /// The node may have held this request back, for example during a doppelganger check. If the duty's slot is already over, the validator
-    /// client has stopped waiting and the duty is missed. The reason for the delay is then stored, to report as the cause.
+    /// The request may have been held back until after the duty's slot, for example by a doppelganger check. The validator client has
+    /// stopped waiting by then, so the duty will be missed. In that case, this also stores why the request was held back, to report as the
+    /// cause of the miss.
     pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
@@ -25,8 +26,10 @@ impl Engine {
         self.note_time(duty, |times| &mut times.permit_requested);
     }
 
-    /// Whether this node rejected the validator client's request for the data to sign, because the data was invalid for the duty or signing
-    /// was paused, as after a slashing. Few clients retry, so a missing signature is then not the client's fault.
+    /// Whether this node withheld the duty's data from the validator client. That happens if the value that the cluster decided is invalid
+    /// for the duty, or if signing was paused, as after a slashing.
+    ///
+    /// Few validator clients ask for the data a second time. So if this is true, do not blame the client for a missing signature.
     pub fn has_turned_away(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }

@@ -14,10 +14,11 @@ use crate::missed::MissCause;
 use crate::{DoppelgangerEnd, Duty, DutyKind, EngineEvent, Marker, Output, Partial, Reason, Verify};
 
 impl Engine {
-    /// Sets whether the node was restored from a backup. This affects only the doppelganger check, if one is running.
+    /// Sets whether the node was restored from a backup. This affects only a running doppelganger check.
     ///
-    /// After a restore, the check can end early once enough peers sign with shares from this node's cluster lock. That shows that the
-    /// cluster has not replaced the restored shares.
+    /// Any doppelganger check ends early once enough peers are seen signing. A restore makes that rule stricter, because the cluster may
+    /// have replaced its key shares since the backup. A signing threshold of peers must then send signatures that are valid under this
+    /// node's cluster lock.
     pub fn restored(mut self, is_restored: bool) -> Engine {
         if let Some(check) = &mut self.doppelganger {
             check.is_restored = is_restored;
@@ -73,11 +74,11 @@ impl Engine {
         }
     }
 
-    /// Counts a peer that has sent partial attestation signatures towards ending this node's doppelganger check early. Ignores other
-    /// duties.
+    /// Tells the doppelganger check that `peer` has sent partial signatures for `duty`. Only attestations count.
     ///
-    /// Once more peers are signing than could be faulty, an honest one has already checked the same validators, so the check ends. This
-    /// shortcut does not apply after a restore from backup.
+    /// The check ends once f + 1 peers are signing, where f is the number of faulty nodes tolerated. One of those peers is honest and runs
+    /// the same validators, so this node can rely on that peer's doppelganger check. This shortcut does not apply after a restore from
+    /// backup.
     pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, duty: Duty, out: &mut Vec<Output>) {
         if duty.kind != DutyKind::Attester || !self.is_other_peer(peer) {
             return;
@@ -89,12 +90,13 @@ impl Engine {
         }
     }
 
-    /// Starts a background job that verifies a peer's partial attestation signature against that peer's public key share in this node's
-    /// cluster lock. To limit the work, only one signature per peer and slot is verified.
+    /// After a restore from backup, starts a background job that tests whether a peer still uses the same set of key shares as this node.
+    /// The cluster may have replaced its shares since the backup.
     ///
-    /// Used only after a restore from backup, because the cluster may have replaced its key shares since then. A valid signature shows that
-    /// the peer's share and this node's restored share still belong to the same set. The combined signature would not show that, because
-    /// old and new shares combine to the same signature.
+    /// The job verifies the peer's partial attestation signature against the peer's public key share in this node's cluster lock. The
+    /// validator's full signature would not do, because it is the same whichever set of shares produced it.
+    ///
+    /// To limit the work, only one signature per peer and slot is verified.
     pub(super) fn sample_share(
         &mut self,
         peer: PeerIndex,

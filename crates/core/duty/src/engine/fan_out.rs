@@ -14,39 +14,46 @@ use crate::kinds::steps;
 use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
-/// A delay with two uses when several beacon nodes are queried for a duty:
+/// How long to wait before asking a beacon node for attestation data again, after it returned stale data. The data is stale if its head is
+/// not the block that the same beacon node last announced.
 ///
-/// - The wait before querying a beacon node again, if its attestation data does not vote for the block in its own latest head event.
-/// - The interval for rechecking whether one of the responses can be chosen yet.
+/// Also the interval at which this node looks again at a pending fetch, while it waits for a usable response or for the attestation to be
+/// due.
 const RETRY_DELAY_MS: i64 = 250;
 
-/// How many times a beacon node is asked for attestation data in quick succession, if the data does not vote for the block in that beacon
-/// node's latest head event. After that, requests are `LONG_RETRY_DELAY_MS` apart.
+/// How many quick requests for attestation data, including the first, go to a beacon node that keeps returning stale data. The data is
+/// stale if its head is not the block that the same beacon node last announced. Further requests are `LONG_RETRY_DELAY_MS` apart.
 const QUICK_TRIES: u8 = 3;
 
 /// The interval between requests for attestation data after the first few quick attempts (`QUICK_TRIES`). A beacon node is asked again
 /// while its data does not vote for the block in its own latest head event. Retries stop when the attestation is due.
 const LONG_RETRY_DELAY_MS: i64 = 1_000;
 
-/// How long to wait for attestation data from a beacon node whose head is newer than the head in the best attestation data received so far.
+/// How long to hold out for attestation data with a newer head, counted from the request.
+///
+/// For example, one beacon node has returned data with the block of slot 9 as its head. Another has announced the block of slot 10, but has
+/// not responded yet. This node waits this long for the second beacon node, then uses the first one's data.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// How long to wait for a good response from a beacon node before giving up on it. What happens then depends on the situation:
+/// How long to wait for a beacon node to return a duty's data, before this node makes do without it. For example, this node then:
 ///
-/// - If only a lagging beacon node has responded, its response is used.
-/// - If no block has arrived, a reserve beacon node is asked for one too.
-/// - If no attestation data has arrived, the peers are told to run consensus without waiting for this node. This wait counts from when the
-///   attestation is due, and the other two from the request.
+/// - Uses the response of a lagging beacon node.
+/// - Asks a lower-ranked beacon node to build the block.
+/// - Tells its peers to run consensus without waiting for its attestation data.
+///
+/// In the last example, the time counts from when the attestation is due. Otherwise it counts from the request.
 const LAST_RESORT_MS: i64 = 2_000;
 
-/// How many milliseconds into the slot to keep waiting for a better block, when several beacon nodes were asked to build one and at least
-/// one has delivered. Stopping then leaves the consensus leader time to send the chosen block to its peers before its round ends.
+/// The deadline for collecting blocks from several beacon nodes, in milliseconds into the slot. Once one block has arrived, this node waits
+/// until the deadline in case a better one follows.
+///
+/// The deadline is early enough for a consensus leader to send the chosen block to its peers before its round ends.
 const BUILDING_MS: i64 = 400;
 
-/// Until how many milliseconds after the start of the slot to wait for a better block, once one of several beacon nodes has returned one.
+/// The deadline for collecting blocks from several beacon nodes if the cluster accepts builder blocks, in milliseconds into the slot.
+/// Applies before Gloas.
 ///
-/// Applies before Gloas, if the cluster accepts builder blocks. It is longer than the wait without builders (`BUILDING_MS`), because
-/// MEV-boost waits nearly a second for bids.
+/// This deadline is later than `BUILDING_MS`, because MEV-boost waits nearly a second for bids.
 const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
 /// What to do next while requesting a duty's attestation data or block from several beacon nodes and choosing one response.
@@ -79,8 +86,11 @@ impl Engine {
         }
     }
 
-    /// Advances the duty's fan-out, which queries several beacon nodes and chooses one response, as far as currently possible. A failed
-    /// fan-out can still choose an earlier response, for example once enough beacon nodes confirm that response's checkpoints.
+    /// Takes the next steps in fetching the duty's data from several beacon nodes (a *fan-out*). Sends any requests that are due, then
+    /// chooses a response, sets a timer or gives up.
+    ///
+    /// A fan-out that has given up keeps its responses, and a later call may still choose one. For example, attestation data becomes usable
+    /// once enough beacon nodes have confirmed its checkpoints.
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
@@ -158,8 +168,10 @@ impl Engine {
         }
     }
 
-    /// Handles an overdue beacon node request for the duty's data, by telling the peers not to wait for this node. The request is not
-    /// cancelled, and a late response is still used.
+    /// Tells the peers that this node has nothing to propose for `duty`, because its beacon node request is overdue. The peers then need
+    /// not wait for this node's proposal or vote in consensus.
+    ///
+    /// The request is not cancelled, and a late response is still used.
     pub(super) fn note_overdue_request(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let own = &mut self.agreement(duty).own;
@@ -273,9 +285,10 @@ impl Engine {
 
     /// Returns the next step in getting a block from several beacon nodes: send requests, wait, choose a block, or give up.
     ///
-    /// The preferred beacon nodes are all asked at once, and the others only as a last resort. After the first usable block, this node
-    /// waits briefly (`GRACE_MS`) for better ones, and at least until the slot's deadline for building blocks. It does not wait for beacon
-    /// nodes that lag behind the chain head.
+    /// The beacon nodes ranked as `preferred` are all asked at once. The `reserve` ones are asked only as a last resort.
+    ///
+    /// Once a usable block has arrived, this node waits for the remaining responses, in case one is better. The wait ends `GRACE_MS` after
+    /// that block or `building_ms` into the slot, whichever is later. Beacon nodes that lag behind the chain head are not waited for.
     fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;

@@ -35,10 +35,13 @@ impl Engine {
         }
     }
 
-    /// Infers the consensus decision from the peers' partial signatures. Returns a candidate value's hash if f + 1 peers have signed each
-    /// message that this value requires. At most f nodes are faulty, and an honest peer signs only what it has decided.
+    /// Infers the consensus decision from the peers' partial signatures, and returns the decided value's hash.
     ///
-    /// The signatures need not be verified. Only the sender's identity matters, and its connection already authenticates that.
+    /// A value stands for a set of messages to sign, such as one attestation per validator. The value counts as decided if f + 1 peers have
+    /// signed each of those messages. At most f nodes are faulty, and an honest peer signs only what it has decided.
+    ///
+    /// The signatures need not be verified. Each one arrives with the message that it signs, over an authenticated connection, so the
+    /// sender vouches for that message.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;

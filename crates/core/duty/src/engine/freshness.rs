@@ -11,15 +11,19 @@ use super::Engine;
 use crate::chain;
 use crate::{BeaconNodeId, Duty};
 
-/// Until this long into the slot, a newly built block is discarded and requested again if its parent is older than the beacon node's own
-/// announced head. After that the block is accepted, since a beacon node that insists on that parent may be right.
+/// The time limit for requesting a block again if it was built on a stale parent, in milliseconds into the slot. The parent is stale if the
+/// same beacon node has already announced a newer head.
+///
+/// A cache or a load balancer can cause a stale parent, and a second request may fix that. But a beacon node that keeps choosing the older
+/// parent may be doing so for good reason, so after this limit its block is accepted.
 const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
-    /// Whether beacon node `source` built its block on a `parent` that is older than the head in its own latest head event. The chain would
-    /// keep that head, and orphan the new block.
+    /// Whether to discard a block from beacon node `source`, because its `parent` is older than the head that `source` itself has
+    /// announced. The chain would keep that head, and orphan the new block.
     ///
-    /// False if the head arrived too late to be attested to, or once `OLD_PARENT_TIMEOUT_MS` of the slot have passed.
+    /// Returns false if that head arrived too late to be attested to. Also returns false from `OLD_PARENT_TIMEOUT_MS` into the slot, when a
+    /// doubtful block is better than further delay.
     pub(super) fn is_parent_stale(&self, duty: Duty, source: BeaconNodeId, parent: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         let has_announced_it = self.beacon.local.head(source).is_some_and(|own| own.root == head.root);

@@ -58,11 +58,12 @@ impl Engine {
         }
     }
 
-    /// Decides whether to ask the slashing DB now for permission to sign `items` (the duty's attestations or block), to wait, or to refuse
-    /// them.
+    /// Decides whether to ask the slashing DB for permission to sign `items`, the duty's attestations or block.
     ///
-    /// Signing may be suspended, for example while peers have yet to confirm that the DB is up to date. This then also sets
-    /// `self.has_withheld`, so that the request is retried when signing resumes.
+    /// - `Open`: ask now.
+    /// - `Wait`: signing is paused, for example until peers confirm that the DB is up to date. The request is retried when signing resumes,
+    ///   for which this function sets `self.has_withheld` if needed.
+    /// - `Closed`: never ask, because a doppelganger check will outlast the duty.
     fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
@@ -182,7 +183,11 @@ impl Engine {
         self.respond_to_held_requests(duty, out);
     }
 
-    /// Checks whether this node accepts the validator client's partial signature of `signing_root`.
+    /// Checks whether this node may release the validator client's partial signature of `signing_root`. The signature itself is not
+    /// verified here.
+    ///
+    /// For an attestation or a block, the slashing DB must have permitted exactly this root for `key`, and signing must not be halted.
+    /// Other duties always pass, unless a doppelganger check or a slashing holds back their kind.
     pub(super) fn admit_signature(
         &self,
         duty: Duty,
@@ -236,8 +241,10 @@ impl Engine {
         }
     }
 
-    /// Returns the validators that must not sign, although the slashing DB has allowed it in `permit`. A second process with this node's
-    /// key shares may have signed a conflicting message for them, which the slashing DB did not know.
+    /// Returns the validators in `permit` whose message could conflict with a signature from another process with this node's key shares.
+    /// The conflict is judged from the epochs and slots that peers have seen that process sign.
+    ///
+    /// These validators must not sign. The slashing DB may have granted `permit` before it learned of the other process's signatures.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()

@@ -162,11 +162,12 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// Returns the peers that can be sent more than one message of partial signatures for a duty. A message holds one signature per
-    /// validator, so a validator in several sync subcommittees needs several messages.
+    /// Returns the peers that may be sent a duty's second and later messages of partial signatures. That is all peers except those on older
+    /// Charon versions.
     ///
-    /// Older Charon versions are left out, and get only the first message, which has the signatures that they need. They keep just the
-    /// first signature to arrive for each validator. Messages can be reordered, so sending more could make them keep the wrong one.
+    /// A message holds one signature per validator, so a validator in several sync subcommittees needs several messages. An older Charon
+    /// handles only the validator's highest subcommittee, which is in the first message. It also keeps whichever signature arrives first.
+    /// If a later message overtook the first, that peer would keep the signature for the wrong subcommittee.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];

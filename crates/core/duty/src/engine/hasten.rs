@@ -19,15 +19,19 @@ use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 /// its peers to move on to the next leader. That holds even if this node's own beacon node has already built a block.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// How long after the start of the slot a consensus leader is given to propose its block, if the cluster accepts builder blocks. It is
-/// longer than `BUILD_BUDGET_MS`, because beacon nodes wait up to a second for bids. It equals the length of a block's first QBFT round.
+/// How long into the slot a consensus leader has to propose its block, if the cluster accepts builder blocks. Until then, this node does
+/// not time out and ask for the next leader. The value equals the length of a block's first QBFT round.
 ///
-/// With less time, an honest leader that is waiting for bids could be skipped. A dishonest next leader could then steal the fees, by
-/// choosing a low bid from its own builder.
+/// Beacon nodes wait up to a second for bids. With less time, an honest leader could lose its turn while waiting. A dishonest next leader
+/// could then take a low bid from a builder that it controls. The validator would get only that bid, and the builder would keep the block's
+/// fees.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
-/// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
-/// the vote of the slowest honest peer. A timeout based only on round-trip times would not leave that peer time to validate the block.
+/// The minimum time that this node allows for voting on a leader's proposed block, before it asks to skip the round. The time counts from
+/// the proposal's arrival at the earliest, and does not apply if this node has rejected the block.
+///
+/// If a Byzantine peer withholds its vote, the quorum needs the vote of the slowest honest peer. That peer must have time to validate the
+/// block.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
 /// The time to send one byte over a 25 Mbit/s home uplink, in nanoseconds. Used to add the upload time of a duty's data to the round
@@ -55,8 +59,8 @@ impl Engine {
 
     /// Returns the duty's consensus state, or `None` if this node is not voting in it.
     ///
-    /// Also returns `None` if the QBFT state machine has just advanced or decided, and its outputs are still being processed.
-    /// `Agreement::round` still holds the previous round then, and the caller must not vote in or skip that round.
+    /// Also returns `None` while `Agreement::round` is out of date. That happens when QBFT has just moved to a new round or decided, and
+    /// its outputs are still being processed. The caller would otherwise send a vote or a skip request for a round that is over.
     fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
@@ -158,11 +162,11 @@ impl Engine {
         Some(since.max(self.window.due(duty)).max(agreement.own.responded_at?))
     }
 
-    /// Returns how long this node waits for a consensus round before it asks its peers to move on to the next. The caller lengthens this
-    /// timeout if rounds keep timing out.
+    /// Returns the base round timeout: how long a consensus round may run before this node asks its peers to skip it. This timeout is
+    /// separate from QBFT's own round timer. The caller lengthens it if rounds keep timing out.
     ///
-    /// It is an estimate from round-trip times, plus the time to upload this node's data for the duty to every peer. Without the upload
-    /// time, every round with a full block would time out while the block was still in transit.
+    /// The timeout is estimated from round-trip times, plus the time to upload this node's data for the duty to every peer. Without the
+    /// upload time, every round with a full block would time out while the block was still in transit.
     fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
@@ -176,8 +180,11 @@ impl Engine {
         }
     }
 
-    /// Adapts the round timeout for the next duty of this kind to how long the successful consensus round, `decided`, took. The round
-    /// timeout is how long this node waits before it asks its peers to skip a round.
+    /// Sets the round timeout with which the next duty of this kind will start. The choice is based on how long the deciding round,
+    /// `decided`, took.
+    ///
+    /// The round timeout is how long a round may run before this node asks its peers to skip it. It is separate from QBFT's own round
+    /// timer.
     pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         let since = agreement.round_timeout.waiting_since(decided);

@@ -21,11 +21,11 @@ use crate::{
 const ENVELOPE_DELAY_MS: i64 = 250;
 
 impl Engine {
-    /// If this node built the block that the cluster agreed on, sets a deadline (`ENVELOPE_DELAY_MS`) for sending the block's payload
-    /// envelope to the peers.
+    /// If this node built the decided block, sets a timer of `ENVELOPE_DELAY_MS` to send the block's payload envelope to the peers.
     ///
-    /// The envelope normally goes out as soon as this node has signed the block. The deadline covers the case that it does not sign,
-    /// because the peers' validator clients may need the envelope before they do.
+    /// The envelope normally goes out as soon as this node has signed the block. The timer covers the case that this node's validator
+    /// client never signs. The peers still need the envelope then, because their validator clients may request the block together with its
+    /// payload.
     pub(super) fn plan_to_send_payload(&mut self, duty: Duty) {
         if self.own_payload(duty).is_some() {
             self.duties.state(duty).planned =
@@ -33,8 +33,10 @@ impl Engine {
         }
     }
 
-    /// Sends the payload envelope to all peers, once, if this node built the block that the cluster agreed on. Callers send this node's
-    /// partial signature of the block first, if there is one, so that the signature does not queue behind the envelope's upload.
+    /// Sends the decided block's payload envelope to all peers, if this node built the block. Later calls for the same duty do nothing.
+    ///
+    /// If this node has a partial signature of the block, send that before calling this. Otherwise the signature would queue behind the
+    /// envelope's upload.
     pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(message) = self.own_payload(duty) else { return };
         let blocks = &mut self.duties.state(duty).whole_blocks;

@@ -42,8 +42,8 @@ impl Engine {
 
     /// Requests verification of the selection proofs found in a peer's aggregates or sync contributions.
     ///
-    /// A peer cannot flood this node with such work. It can supply only one proof per validator and subcommittee, because it may sign only
-    /// once for each.
+    /// Pass only proofs that came with a newly stored partial signature. This node stores one such signature per peer, validator and
+    /// subcommittee in each duty, so a peer cannot flood it with proofs to verify.
     pub(super) fn verify_proofs(&mut self, proofs: Vec<ShownProof>, out: &mut Vec<Output>) {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;

@@ -1,4 +1,7 @@
-//! Publishes complete signatures, and continues the duties that depend on them.
+//! Publishes a duty's messages once their partial signatures have been combined into validator signatures.
+//!
+//! Also starts the work that was waiting for those signatures. For example, a combined RANDAO reveal lets this node request a block, and a
+//! combined selection proof lets it aggregate.
 
 use super::Engine;
 use crate::kinds::steps;
@@ -75,10 +78,10 @@ impl Engine {
         }
     }
 
-    /// Records the proposer of the block that the cluster decided on as the validator that performs this duty.
+    /// Changes which validator this node expects to propose, to match the block that the cluster decided on.
     ///
-    /// A lagging beacon node or a reorg may have led this node to expect a different proposer. That validator is no longer expected to
-    /// propose, so the slot is reported as one duty, not two.
+    /// Because of a lagging beacon node or a reorg, this node may have expected validator A, while the decided block is from validator B.
+    /// Without the change, the slot would be reported as missed by A, and B's proposal would not be reported.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if !self.is_ours(&key) {

@@ -32,14 +32,15 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
     RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window)
 }
 
-/// Returns the time until which a newly started node only observes consensus. It does not vote on duties whose consensus starts before
-/// then.
+/// Returns the time until which a newly started node only observes consensus. The node does not vote on duties whose consensus starts
+/// before then.
 ///
-/// The wait guards against a node that is started twice by mistake. Its two copies could vote for different values, like a Byzantine node,
-/// and QBFT needs at least four nodes to tolerate one of those. So in a cluster of two or three, the node waits until its peers would have
-/// reported another copy: two slots after it first connects to a peer.
+/// A node may be started twice by mistake. Its two processes could vote for different values, which amounts to one Byzantine node. A
+/// cluster of two or three cannot tolerate a Byzantine node. So there, the node waits until two slots after it first connects to a peer. By
+/// then, its peers would have reported a second process.
 ///
-/// In a larger cluster, or for a single node, there is no wait. The result is then `began`, the node's start time.
+/// A larger cluster tolerates the fault, and a single node has no peers to report it. In both cases the result is `began`, the node's start
+/// time.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -245,11 +246,12 @@ impl Engine {
         }
     }
 
-    /// Periodic upkeep of what this node tracks about its peers:
+    /// Does the periodic upkeep of what this node tracks about its peers:
     ///
-    /// - Reports the peers that are running two copies of their node at once.
-    /// - Forgets copies that are no longer in contact.
-    /// - Saves the highest epochs and slots that each peer has signed. The peers use these to detect that their slashing DB is outdated.
+    /// - Reports any peer that is running two processes at once.
+    /// - Forgets peer processes that this node has stopped hearing from.
+    /// - Saves the highest attestation epochs and block slot that each peer has signed. A peer can later ask this node for its own entry,
+    ///   to check that its slashing DB is up to date.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
@@ -257,8 +259,8 @@ impl Engine {
         out.push(Output::StoreWatermarks(self.memory()));
     }
 
-    /// The peers that have reported the highest epochs and slot that they have seen this node sign. Their reports show whether this node's
-    /// slashing DB is outdated.
+    /// Returns the peers that have told this node what they have seen it sign. The node uses their replies to check whether its slashing DB
+    /// is outdated.
     pub fn peers_that_responded(&self) -> Vec<PeerIndex> {
         self.rollback.trust.responded().collect()
     }

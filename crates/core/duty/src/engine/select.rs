@@ -135,8 +135,8 @@ impl Engine {
         self.selections.hold(request, selection_request, missing, respond_by);
     }
 
-    /// Responds to the validator client's pending requests for selection proofs, if the newly completed `proofs` were the last ones that
-    /// they needed.
+    /// Responds to each of the validator client's pending requests that now has all its selection proofs. `proofs` lists the proofs that
+    /// have just been combined from the nodes' partial signatures.
     pub(super) fn respond_to_completed_selections(
         &mut self,
         proofs: &[(Duty, Assignment)],

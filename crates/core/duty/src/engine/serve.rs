@@ -94,10 +94,10 @@ impl Engine {
         out.push(Output::Verify { job, items: vec![item] });
     }
 
-    /// Handles a validator client's block request that this node cannot serve because of `reason`. Normally rejects the request.
+    /// Rejects a validator client's block request with `reason`, or holds the request if the rejection might be a mistake.
     ///
-    /// The exception is when this node is refetching its proposer duties, and `reason` could mean that it has the wrong proposer for the
-    /// slot. The client may be right, so the request is held until the updated duties arrive.
+    /// After a reorg, for example, the client may know the slot's new proposer before this node does. So if this node is refetching its
+    /// proposer duties, and outdated duties could explain `reason`, the request is held until the new duties arrive.
     fn refuse_or_hold_block(
         &mut self,
         request: RequestId,
@@ -168,7 +168,9 @@ impl Engine {
         )
     }
 
-    /// The response to a client's request for a decided duty.
+    /// Builds the response to a validator client that asks what to sign for `duty`, from the data that consensus decided on.
+    ///
+    /// Returns the reason if there is nothing to sign, for example because consensus has not decided or slashing protection has refused.
     fn response_to(&self, duty: Duty, query: &ClientQuery) -> Result<ClientResponse, Reason> {
         let none = BTreeMap::new();
         let permitted = match self.permit_status(duty) {

@@ -10,11 +10,12 @@ use crate::state::DutyState;
 use crate::timers::take_if_due;
 use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, PeerStatus, Protocol, To};
 
-/// The state for this node's periodic status messages: when the next heartbeat to the peers is due, and what was last reported, to detect
-/// changes.
+/// What this node last announced, kept to detect changes:
 ///
-/// Two reports are kept. One told the peers for which duties this node cannot act as consensus leader. The other told the operator which
-/// protocol the cluster's nodes support.
+/// - `failed`: the duties for which it told its peers that it has nothing to propose.
+/// - `protocol`: what it told the operator about nodes that speak only Charon's protocol or need full blocks.
+///
+/// Also holds the timer for the periodic status message to the peers.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
     /// When to send the peers the next heartbeat (`PeerStatus`). `None` while no peer is connected.

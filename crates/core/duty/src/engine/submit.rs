@@ -220,8 +220,8 @@ pub(super) struct EmbeddedProof {
     ///
     /// False if this node already has the combined signature, and has found that the submitted proof differs from it.
     may_be_complete: bool,
-    /// The selection proof from the submitted aggregate or contribution, labelled as signed by this node's key share, but not yet verified.
-    /// A validator client without distributed validator support submits such a partial proof instead of the combined one.
+    /// The submitted selection proof, not yet verified. It is always wrapped as a `Partial` with this node's share index, although
+    /// verification may show it to be the combined proof, or invalid.
     partial: Partial,
 }
 

@@ -11,11 +11,11 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// How long before sync committee messages are due the nodes start to agree on a head block for them, as a divisor of the slot duration. On
-/// mainnet, 1/24 of a slot is 0.5 s.
+/// Sets how early the nodes may start to agree on the head for their sync committee messages, if the slot has no block yet: `slot duration
+/// / EARLY_PART` before the messages are due. That is 0.5 s on mainnet.
 ///
-/// A validator client that asks for the head within this margin is assumed to do so because the messages are due, and not because the
-/// slot's block has arrived.
+/// A validator client that asks for the head within this margin is treated as asking at the due time. Its request then waits for the nodes
+/// to agree, even if the slot's block has not arrived.
 const EARLY_PART: i64 = 24;
 
 /// Limits how long this node waits for its peers when choosing the head block for sync committee messages. The wait ends at most `slot

@@ -12,8 +12,8 @@ use crate::{Duty, Output};
 pub(super) enum EngineTimer {
     /// Fires when a slot or a duty starts.
     Schedule,
-    /// Fires when the check for an outdated slashing DB should query the peers, or should reassess whether signing may start without
-    /// further replies.
+    /// Fires when the check for an outdated slashing DB has work to do. The timer drives the regular queries that ask peers what they have
+    /// seen this node sign. It also wakes the check to see whether signing may start, in case some peers never reply.
     RollbackCheck,
     /// Fires when this node's status should be sent to its peers.
     Status,

@@ -7,7 +7,8 @@ use super::Engine;
 use crate::agreement::{Agreement, Reply, Search};
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To, Value};
 
-/// The time allowed, on top of a round trip, for a peer to handle a request or for the local beacon node to respond.
+/// The margin added to a network round trip when this node waits for a missing consensus value. The margin gives a peer time to handle a
+/// request for the value, or the local beacon node time to return it. When the wait is over, this node asks the next peer.
 const HANDLING_MS: i64 = 30;
 
 impl Engine {
@@ -81,11 +82,11 @@ impl Engine {
         }
     }
 
-    /// Reports the peers that voted for a value other than `decided`, were asked for that value, and did not send it in time. Peers that
-    /// were never asked are not reported.
+    /// Emits a `ValueMissing` event for each losing value that this node requested from its voters, but did not receive in time. A losing
+    /// value is any other than `decided`. The event names the voters that were asked.
     ///
-    /// Call this when consensus decides. A missing value is otherwise reported only after requests to all peers have failed, and the
-    /// decision often cancels the requests before then.
+    /// Call this when consensus decides. The event is otherwise emitted only after requests to all peers have failed, and the decision
+    /// often cancels the requests before then.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {

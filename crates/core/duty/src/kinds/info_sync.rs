@@ -1,5 +1,8 @@
-//! The duty in which the nodes agree on the versions, protocols and block types that they all can use. Charon calls these *priorities*.
-//! Nothing is signed for this duty. The node starts it with the priorities that its peers reported.
+//! The duty in which the nodes agree on the software versions, protocols and block types that the cluster can use. No validator signs
+//! anything for this duty.
+//!
+//! Each node ranks what it supports, in lists that Charon calls *priorities*. The nodes exchange these lists, and each node merges the
+//! lists that it has into one ranking. Consensus then picks one node's merged ranking.
 
 use eth::Slot;
 
@@ -10,9 +13,11 @@ use crate::{Content, Duty, DutyKind, Reason};
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
-    /// Checks the consensus leader's proposal of which versions, protocols and block types the cluster can use. The proposal includes the
-    /// signed lists of supported options that the leader got from the nodes, and is recomputed from those. It need not match this node's
-    /// own result, which may be based on lists from different peers.
+    /// Checks the consensus leader's proposal of which versions, protocols and block types the cluster can use.
+    ///
+    /// The proposal includes the nodes' signed lists from which the leader computed it. This node repeats the computation on those lists,
+    /// and must get the same result. The proposal need not match what this node would propose, because this node may have heard from
+    /// different peers.
     fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {

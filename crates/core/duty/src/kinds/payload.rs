@@ -66,8 +66,9 @@ fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
     view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.whole_blocks.whole_of(decided(view, slot)?.1)
 }
 
-/// Returns the decided block and its proposer, if the slashing ledger has allowed the block to be signed. The block commits to its payload,
-/// so the payload needs no separate slashing check.
+/// Returns the slot's decided block and its proposer. Fails unless the slashing DB has allowed that block to be signed.
+///
+/// This is the only slashing check needed before signing the block's payload envelope (Gloas), because the block commits to its payload.
 fn permitted_block<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
     let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
     let ((key, proposal), permit) = decided(view, slot).zip(permit).ok_or(Reason::NotTheDecidedValue)?;

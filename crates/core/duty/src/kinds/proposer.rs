@@ -109,13 +109,16 @@ impl Steps for Proposer {
         }
     }
 
-    /// Returns the block to publish, with the combined signature attached.
+    /// Returns the block to publish, with the combined signature attached. The block comes from the first of these that matches the
+    /// signature:
     ///
-    /// This node uses the block from consensus, or the one that it built itself. Only if it has neither does it use the copy that came with
-    /// a peer's partial signature. That copy may have wrong blobs or proofs, because the signature does not cover them.
+    /// 1. The block that consensus decided.
+    /// 2. The block that this node built.
+    /// 3. The copy that came with a peer's partial signature. This comes last because the signature does not cover blobs and proofs, so
+    ///    they may be wrong.
     ///
-    /// If the consensus leader blinded the block itself, only the leader has the payload. Other nodes then get nothing to publish until
-    /// they have fetched the full block from a peer.
+    /// A cluster node may have blinded the decided block and kept the payload. A beacon node cannot fill in that payload, as it would a
+    /// builder's. So case 1 then needs the full block, and the result is empty until this node has it.
     fn publications(
         &self,
         view: View<'_>,
@@ -165,7 +168,8 @@ fn is_head_old(view: View<'_>, slot: Slot) -> bool {
     view.schedule.head().is_some_and(|head| head.slot.0.saturating_add(room) < slot.0)
 }
 
-/// The validator's complete RANDAO reveal for a block in that slot.
+/// Returns the RANDAO reveal of validator `key` for its block in `slot`. `None` until the nodes' partial signatures of the reveal have been
+/// combined.
 pub(crate) fn randao_reveal(view: View<'_>, slot: Slot, key: &GroupKey) -> Option<SignatureBytes> {
     view.duties.signature(Duty::new(slot, DutyKind::Randao), &Assignment::from(*key))
 }

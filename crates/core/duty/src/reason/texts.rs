@@ -25,7 +25,8 @@ macro_rules! entry {
 }
 
 impl Reason {
-    /// Returns the code and text to report when a duty of this kind has stopped for this reason.
+    /// Returns the machine-readable code and the operator's message for a duty of `kind` that failed with this reason. Most reasons have
+    /// the same message for every kind of duty.
     pub(super) const fn entry_for(self, kind: DutyKind) -> Entry {
         match (self, kind) {
             // Where a selection is to be proved, a silent client most often runs and signs all else.

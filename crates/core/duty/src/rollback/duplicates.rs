@@ -30,11 +30,11 @@ struct Process {
     id: InstanceId,
     /// When this running copy of the peer's node last sent a `WatermarkQuery`, which serves as its heartbeat. This is the time of arrival.
     last_query_at: Time,
-    /// The period in which this copy of the peer's node is proven to have been running, or `None` if there is no proof yet. Two copies
-    /// whose periods overlap ran at the same time.
+    /// The period in which this process is proven to have been running, or `None` if there is no proof yet. If the periods of two processes
+    /// overlap, the peer is running twice.
     ///
-    /// This node puts a timestamp in each reply to the copy's heartbeats, and the copy sends it back in the next heartbeat. The period runs
-    /// from the lowest to the highest timestamp returned.
+    /// Each reply to the process carries a timestamp, which the process echoes in its next query. Only a process that was alive to receive
+    /// the reply can echo the timestamp. So the period runs from the earliest echoed timestamp to the latest.
     running_span: Option<(Time, Time)>,
 }
 
@@ -72,8 +72,8 @@ impl DuplicateDetector {
         });
     }
 
-    /// Checks whether a second process is running with the identity of `peer` at the same time as process `id`, and returns its ID. If
-    /// there are several, returns the oldest.
+    /// Returns the ID of a duplicate of process `id`, if there is one. `id` is a process of the node `peer`. A duplicate is another process
+    /// that runs at the same time with the same node identity. If there are several duplicates, returns the oldest.
     pub(crate) fn other_process_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
         let processes = self.processes_by_peer.get(&peer)?;
         let this = processes.iter().find(|known| known.id == *id)?;
@@ -99,7 +99,8 @@ impl DuplicateDetector {
         found
     }
 
-    /// Forgets each peer process that has sent no query for `timeout_ns`, and so counts as stopped.
+    /// Forgets the peers' processes that have stopped. A running process sends a `WatermarkQuery` twice a slot, so a process counts as
+    /// stopped after `timeout_ns` without one.
     pub(crate) fn sweep(&mut self, now: Time) {
         let timeout_ns = self.timeout_ns;
         for processes in self.processes_by_peer.values_mut() {
@@ -130,7 +131,8 @@ fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
     known.map_or((echo, echo), |(first, last)| (first.min(echo), last.max(echo)))
 }
 
-/// Whether two processes are known to have run at the same time.
+/// Whether two processes of one peer are proven to have run at the same time. Each process proves when it was running by echoing timestamps
+/// that this node sent to it. Returns false if either process has not echoed one yet.
 fn overlap(one: &Process, other: &Process) -> bool {
     match (one.running_span, other.running_span) {
         (Some((first, last)), Some((other_first, other_last))) => first <= other_last && other_first <= last,

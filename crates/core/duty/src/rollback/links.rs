@@ -43,10 +43,11 @@ impl Links {
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// After a restart, restores for each peer the time since which this node has received all of its signatures, as if there had been no
-    /// downtime. Peers rely on these times when they check their slashing DBs against what this node has seen.
+    /// Restores, after a restart, the time since which this node has been in unbroken contact with each peer. The downtime is not counted
+    /// as a break.
     ///
-    /// Call this only if the node was down for at most a slot. On reconnecting, peers resend only the last slot's signatures.
+    /// Call this only if the node was down for at most a slot. Peers take unbroken contact to mean that this node has seen all of their
+    /// signatures. On reconnecting, a peer resends only the last slot's signatures, so a longer downtime could leave a gap.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_query: now });

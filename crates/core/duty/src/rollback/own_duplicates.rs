@@ -54,8 +54,10 @@ impl OwnDuplicates {
         }
     }
 
-    /// Records a peer's reply. If the peer sees a second process of this node, `other` is that process's ID. If `other` is `None` or our
-    /// own process ID, the peer's earlier report is removed.
+    /// Records whether `peer` currently sees a second process running as this node, according to the peer's latest `WatermarkReply`. This
+    /// replaces whatever the peer said before.
+    ///
+    /// `other` is the second process's ID. `None`, or this process's own ID, means that the peer sees no second process.
     pub(crate) fn note_reply(&mut self, peer: PeerIndex, other: Option<InstanceId>, now: Time) {
         match other {
             Some(other) if other != self.me => {
@@ -100,7 +102,8 @@ impl OwnDuplicates {
         Some(status)
     }
 
-    /// Whether this process must not sign anything slashable, because an older process of this node may be running.
+    /// Whether this process must sign no attestation or block, because peers have recently seen a second copy of this node running, and
+    /// that copy started first.
     pub(crate) fn forbids_signing(&self) -> bool {
         self.status == DuplicateStatus::Newer
     }
@@ -116,7 +119,8 @@ impl OwnDuplicates {
         self.reports.keys().copied().collect()
     }
 
-    /// Returns the oldest of the other processes that peers report to be running as this node.
+    /// Returns the ID of another process that uses this node's identity key, if any peer has reported one. If there are several, returns
+    /// the one that started first.
     pub(crate) fn other(&self) -> Option<InstanceId> {
         self.reports.values().map(|(other, _)| *other).min()
     }

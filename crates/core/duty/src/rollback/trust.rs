@@ -1,30 +1,29 @@
-//! Decides whether this node's slashing DB (the ledger) can be trusted to be up to date, and what may be signed until then.
+//! Decides whether this node's slashing DB (the ledger) is up to date, and what the node may sign until that is known.
 //!
 //! # Asking the peers
 //!
-//! Every signature is recorded in the slashing DB before it is sent. So if a peer has seen one that the DB lacks, the DB is an old copy. On
+//! Every signature is recorded in the DB before it is sent. So if a peer has seen a signature that the DB lacks, the DB is an old copy. On
 //! startup, the node asks each peer for the highest epochs and slot that the peer has seen it sign. The response is the peer's *claim*.
 //! Before it signs, the node raises the DB's lower bounds for signing (*floors*) to these claims.
 //!
 //! # False claims
 //!
-//! Up to f peers may lie, so a claim that could do lasting harm needs f + 1 peers:
+//! Up to f peers may lie, and a floor that is too high blocks duties. So a claim that could do lasting harm must come from f + 1 peers:
 //!
 //! - One peer can raise the floors to the highest slot and target epoch that this node could have signed before it started. A lie then
 //!   costs at most one epoch's duties.
 //! - Going higher takes f + 1 peers.
-//! - Raising the source epoch always takes f + 1 peers. A false one would block attestations until the chain justifies that epoch.
+//! - Raising the source epoch always takes f + 1 peers. A false source epoch would block attestations until the chain justifies that epoch.
 //!
 //! # Signatures that no peer reports
 //!
-//! A signature is *lost* if the DB lacks it and the peers that reply were offline when it was sent. That cannot happen to a signature made
-//! after either of these times:
+//! The peers may have missed a signature that the DB lacks. The node treats its history as complete only from the earliest of these times:
 //!
-//! - When this process started. The DB has every signature since.
-//! - When an honest peer began to receive all of this node's messages. Its claim covers every signature since.
+//! - When this process started.
+//! - When f + 1 peers began to receive all of this node's messages without a break.
+//! - When the last peer began to record signatures, provided that every peer has replied.
 //!
-//! The node takes the earlier of the two, and treats every epoch and slot up to then as already signed. [`PreviousSignatures`] computes
-//! that limit.
+//! The node assumes that it has already signed for every epoch and slot up to that time. [`PreviousSignatures`] computes this limit.
 
 mod claims;
 mod clearance;
@@ -58,8 +57,8 @@ pub(crate) struct ClusterSize {
     pub(crate) faults: usize,
 }
 
-/// The state of the rollback check, which decides whether the slashing ledger can be trusted to protect against all of this node's past
-/// signatures.
+/// The state of the check that this node's slashing DB has not been rolled back to an old copy. An old copy lacks recent signatures, and so
+/// could let the node sign a message that conflicts with one of them.
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
@@ -82,28 +81,30 @@ pub(crate) struct Trust {
     ///
     /// Peers on an older release do not report this time, so they are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// Every signature that this node made after this time is accounted for in the peers' reports. `None` until enough peers have reported
-    /// what they saw it sign.
+    /// How far back the peers' reports of this node's signatures are complete. An older signature may be missing from all the reports.
+    /// `None` until enough peers have reported.
     ///
-    /// The reports are stored locally, so this stays valid even if a peer later restarts and forgets what it saw.
+    /// This node stores the reports, so the time stays valid even if a peer later restarts and forgets what it saw.
     peers_vouched_since: Option<Time>,
-    /// A time by which all previous runs of this node had ended.
+    /// A time by which all previous runs of this node had ended. It limits how far a single peer is believed.
     ///
-    /// A single peer that reports a signature from a previous run is believed only if it could have been made by this time. So one lying
-    /// peer cannot block future duties by reporting them as already signed.
+    /// Peers report what they have seen this node sign. A lying peer could block future duties by reporting them as signed. So on its own,
+    /// a report counts only up to the epoch and slot that this node could have signed by this time.
     ///
-    /// `None` until the peers confirm the local clock, because a slow clock would make true reports look false.
+    /// `None` until the peers confirm the local clock, because a slow clock would set the limit too low. No report is applied until then.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support `WatermarkQuery`, and so cannot report what they have seen this node sign.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer says that this node signed a higher source epoch than the slashing DB has, and too few peers agree to rule out a lie.
+    /// Whether a peer reports that this node signed a higher source epoch than the slashing DB has, but fewer than f + 1 peers say so.
     ///
-    /// Adopting a false report could block attestations for a long time, while ignoring a true one risks a slashing. So the node restricts
-    /// signing until two epochs after its previous process stopped. By then, any attestation that the DB lacks is too old to conflict with
-    /// a new one.
+    /// The report may be a lie, and adopting a false source epoch could block attestations for a long time. But ignoring a true report
+    /// risks a surround vote. So the node acts as if no peer had replied. Until two epochs after its previous process stopped, it refuses
+    /// anything that could conflict with a signature from that process.
     is_disputed: bool,
-    /// The node may have signed up to this epoch and slot without the slashing DB having a record of it, because the DB may be an outdated
-    /// copy. So it signs only for later ones. `None` while this limit is unknown.
+    /// The highest epoch and slot of any signature that may be missing from the slashing DB. Until the DB is known to be up to date, the
+    /// node signs only for later epochs and slots.
+    ///
+    /// `None` while the bound is unknown. Unless the DB is already trusted, the node then signs no attestations or blocks.
     lost_bound: Option<PreviousSignatures>,
     /// The lower bound for signing that applies to all validators. Nothing is signed at or below these epochs and this block slot, because
     /// the node may already have signed for them without the slashing DB knowing.
@@ -165,8 +166,7 @@ impl Trust {
         }
     }
 
-    /// Returns the peers that have reported the highest epochs and slot that they have seen this node sign. These reports show whether the
-    /// local slashing DB is outdated.
+    /// Returns every peer that has answered the question of what it has seen this node sign.
     pub(crate) fn responded(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
@@ -177,15 +177,16 @@ impl Trust {
         !self.claims.contains_key(&peer)
     }
 
-    /// Whether the peer is known not to support `WatermarkQuery`, which asks what it has seen this node sign.
+    /// Whether the peer is known not to support `WatermarkQuery`. Such a peer cannot say what it has seen this node sign.
     pub(crate) fn lacks_support(&self, peer: PeerIndex) -> bool {
         self.unsupported.contains(&peer)
     }
 
-    /// Stores the time since which the peer has been recording this node's signatures, by the peer's clock.
+    /// Stores when `peer` began to record the signatures that it receives from this node, by the peer's clock. The peer's report of those
+    /// signatures says nothing about earlier times.
     ///
-    /// Pass `None` if that clock disagrees with the local clock, which makes the time meaningless. What the peer has seen this node sign
-    /// then does not count as evidence that the local slashing DB is up to date.
+    /// Pass `None` if the peer's clock disagrees with the local clock. The report then covers no known period, and so cannot show that the
+    /// local slashing DB is up to date.
     pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -197,8 +198,8 @@ impl Trust {
         }
     }
 
-    /// Stores the time, as reported by `peer` and by that peer's clock, since which it has received all of this node's messages. The peer's
-    /// list of what this node has signed is complete only from then on.
+    /// Stores when the unbroken contact between `peer` and this node began, by the peer's clock. The peer may have missed signatures that
+    /// this node sent before then.
     ///
     /// Pass `None` for a peer on an older release, which does not report this time. Such a peer is assumed to have had no interruptions.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
@@ -224,23 +225,23 @@ impl Trust {
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that a second process may have been signing with this node's key shares until now.
+    /// Records that a second process may have been signing with this node's key shares until now.
     ///
-    /// A single peer's report of this node's signatures is normally believed only for duties from before this process started. After this
-    /// call, it is believed for duties up to the next call to `take_floors`, so that it can cover the second process's signatures.
+    /// Peers report what they have seen this node sign. A single peer is normally believed only about duties up to this process's start.
+    /// But the second process may have signed later duties. So this method lets that cut-off move forward to the present.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores `claimed`, a peer's report of the highest epochs and slot that it has seen this node sign for each validator. Only the first
+    /// Stores a peer's report of the highest epochs and slot that the peer has seen this node sign, for each validator. Only the first
     /// report from each peer counts.
     ///
-    /// If the report goes beyond what this process has sent, the slashing DB may lack those signatures. A write is then scheduled that
-    /// makes the DB refuse to sign at or below them.
+    /// This node cannot have signed anything after `limit`, so higher values in `claimed` are capped at `limit`. Returns true if a value
+    /// had to be capped.
     ///
-    /// `limit` is the latest epoch and slot that this node can possibly have signed. Higher values in the report are lowered to it. Returns
-    /// true if any was lowered.
+    /// A value above `sent_by_this_process` points to another process, whose signatures the slashing DB may lack. If there is such a value,
+    /// this method schedules a write that raises the DB's lower bounds for signing.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -277,16 +278,16 @@ impl Trust {
         exceeds_limit
     }
 
-    /// Notes that the peer does not support `WatermarkQuery`, which asks what it has seen this node sign. So there is no point in waiting
-    /// for its reply. Does nothing if the peer has already sent that information.
+    /// Records that `peer` does not support `WatermarkQuery`, so that this node stops waiting to hear what the peer has seen it sign. Does
+    /// nothing if the peer has answered that question before.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.awaits_claim_of(peer) {
             self.unsupported.insert(peer);
         }
     }
 
-    /// Forgets that a disconnected peer was unable to report what it has seen this node sign. The peer is then asked again when it
-    /// reconnects, because it may have been upgraded.
+    /// Clears the mark that `peer` does not support `WatermarkQuery`. The peer may come back with a newer release, so it is queried again
+    /// when it reconnects.
     pub(crate) fn note_disconnect(&mut self, peer: PeerIndex) {
         self.unsupported.remove(&peer);
     }
@@ -343,13 +344,14 @@ impl Trust {
         self.trust_reason.clone()
     }
 
-    /// Restricts signing to the slots and epochs after `lost_until`, because the slashing DB may lack signatures from before that time.
+    /// Restricts signing for two epochs after `lost_until`, the time up to which signatures may be missing from the slashing DB. Returns
+    /// true once the wait is over. By then, the duties of any missing signatures have expired.
     ///
-    /// Returns true once the wait is over and the DB can be trusted. That is normally two epochs after `lost_until`, when any missing
-    /// signature is too old to conflict with a current duty.
+    /// During the wait, the node may sign only for slots and epochs later than any that it could have signed by `lost_until`. This method
+    /// sets that bound, and schedules its write to the DB.
     ///
-    /// The restriction depends on the local clock. So while a conflict is still possible and `is_clock_confirmed` is false, this forbids
-    /// all attestations and blocks, and returns false.
+    /// The bound is computed from the local clock. If the bound is still needed and `is_clock_confirmed` is false, this method forbids all
+    /// attestations and blocks, and returns false.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -382,8 +384,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Raises the attestation epochs and block slot at or below which no validator may sign, to at least `floor`. If that changes them,
-    /// schedules a write to the slashing DB, which enforces the limit.
+    /// Raises the lower bound for signing that all validators share to at least `floor`. The bound consists of a source epoch, a target
+    /// epoch and a block slot. If any of the three rises, schedules a write to the slashing DB, which enforces the bound.
     fn raise_common_floor(&mut self, floor: Watermark, now: Time) {
         let raised = self.common_floor.raised_to(floor);
         if raised != self.common_floor {
@@ -392,12 +394,15 @@ impl Trust {
         }
     }
 
-    /// Returns each validator's new lower bound for signing (*floor*), at or below which the slashing DB must refuse to sign. The caller
-    /// must write the floors to the DB, and pass the outcome to [`Trust::finish_raising`]. Returns `None` if no write is due, or if one is
-    /// already in progress.
+    /// Returns each validator's new lower bound for signing (*floor*), at or below which the slashing DB must refuse to sign. Returns
+    /// `None` if no write is due, or if one is already in progress. The caller must write the floors to the DB, and pass the outcome to
+    /// [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock. The first call stores `now` as the time by which this node's
-    /// previous runs had ended. A report of any later signature is believed only if several peers make it.
+    /// The floors include the peers' reports of what this node has signed. Unless f + 1 peers agree, a report counts only up to what this
+    /// node could have signed by the `now` of the first call.
+    ///
+    /// Call this only while the peers' clocks agree with the local clock. If `now` were far in the future, one lying peer could raise the
+    /// floors that far and block all signing.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -425,12 +430,11 @@ impl Trust {
         Some(floors)
     }
 
-    /// Handles the result of writing the lower bounds for signing from [`Trust::take_floors`] to the slashing DB.
+    /// Handles the outcome of writing new lower bounds for signing, from [`Trust::take_floors`], to the slashing DB. Returns the validators
+    /// for which the DB was missing a signature, and the peers that reported those signatures.
     ///
-    /// `outcome` is `None` if the write failed, which schedules a retry. Otherwise it lists the validators for which the DB was possibly
-    /// outdated.
-    ///
-    /// Returns those for which it was definitely outdated, along with the peers that reported the missing signatures.
+    /// `outcome` is `None` if the write failed, which schedules a retry. Otherwise it lists the candidates: validators whose records may
+    /// have been incomplete. A candidate is returned only if a peer reports a higher epoch or slot than the DB held before the write.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -451,11 +455,12 @@ impl Trust {
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Records a *dispute*: an unconfirmed report from a peer that this node signed a higher source epoch than its slashing DB has. If the
-    /// report is true, the DB is missing an attestation.
+    /// Records that a peer claims a higher source epoch for this node's attestations than the slashing DB has, and that too few peers
+    /// confirm the claim. If the claim is true, a new attestation could surround one that the DB lacks.
     ///
-    /// Within two epochs of `self.began` (normally startup), this marks the DB as possibly outdated, which restricts signing. After that,
-    /// the missing attestation is too old to conflict with a new one, so the dispute is only recorded.
+    /// Within two epochs of `self.began` (normally startup), the node therefore stops trusting the DB. It refuses anything that could
+    /// conflict with a missing signature. After those two epochs, the claim is only recorded. New attestations then have a high enough
+    /// source anyway, unless the chain's justified epoch goes back.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -463,10 +468,11 @@ impl Trust {
         }
     }
 
-    /// Returns the validators in `candidates` for which a peer has reported a higher epoch or slot than the slashing DB held, along with
-    /// those peers.
+    /// Returns the validators in `candidates` for which the slashing DB was missing a signature, and the peers that reported those
+    /// signatures. A signature was missing if a peer reports a higher epoch or slot than the DB held before it was caught up.
     ///
-    /// A higher source epoch counts only if enough peers confirm it, because a single peer could be lying.
+    /// One peer's report is enough for a target epoch or a slot. A source epoch needs f + 1 peers, because a false source epoch could block
+    /// attestations for a long time.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {
@@ -505,8 +511,8 @@ fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     claimed.exceeds(validator.ledger)
 }
 
-/// Returns the highest epoch and slot that this node could have signed for by `until`, a time on the local clock. Includes a margin for
-/// clock error.
+/// Returns the highest epoch and slot that this node could have signed before `until`, a time on the local clock. To allow for clock error,
+/// the result errs on the high side.
 fn highest_signable_by(until: Time, window: &Window) -> PreviousSignatures {
     // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);

@@ -8,11 +8,15 @@ use super::{Schedule, is_since_gloas};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The next epoch's duties are requested this many slots before it starts. From Gloas on, they are requested nearly an epoch ahead, because
-/// builders need the proposer preferences early.
+/// If the next epoch's duties are missing or outdated, they are requested this many slots before that epoch begins.
+///
+/// From Gloas on, the node already tries nearly an epoch ahead, because builders need the proposer preferences early.
 const AHEAD_SLOTS: u64 = 2;
 
-/// After this many slots without a head event, the engine requests the duties again, because it could have missed a reorg.
+/// While no head events arrive, fetched duties count as outdated after this many slots. A reorg can change the duties, and the engine
+/// learns of reorgs from head events.
+///
+/// The current epoch's duties are then requested again at once. The next epoch's wait until they would normally be requested.
 const SILENT_SLOTS: u64 = 2;
 
 /// Slots between requests for the duties of a cluster whose validators are not on the chain yet.
@@ -44,11 +48,12 @@ impl Schedule {
         wanted
     }
 
-    /// Records that a validator client expects to propose in `slot`, as shown by its signing a message for a block builder
-    /// (`BuilderRequestAuth`).
+    /// Records that a validator client expects to propose in `slot`. The sign of this is that the client has signed a `BuilderRequestAuth`
+    /// for the slot.
     ///
-    /// If this node still lacks that epoch's proposer duties, it requests them without delay. The beacon node must already have computed
-    /// them, because the client got them from there.
+    /// Computing an epoch's duties can stall a beacon node, so this node normally picks a quiet moment to request them. But the client
+    /// could only learn of its proposal if the beacon node has already computed the duties. So if this node still lacks that epoch's
+    /// proposer duties, it requests them without delay.
     pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
         if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
             self.demanded = Some(window.spec().epoch_of(slot));
@@ -56,10 +61,11 @@ impl Schedule {
         }
     }
 
-    /// Returns when in this slot to request the next epoch's duties, if at all.
+    /// Returns the time in `slot` at which to request the next epoch's duties. `None` if they are already up to date, or if the request
+    /// should wait for a later slot.
     ///
     /// Computing the duties can keep a beacon node from building a block for seconds. So the request is timed to avoid the cluster's
-    /// proposals, unless the next epoch is too close.
+    /// proposals. In the epoch's last slot, the duties are needed at once, so the request goes out regardless.
     pub(super) fn next_epochs_request(&self, window: &Window, slot: Slot) -> Option<Time> {
         let next = Epoch(window.spec().epoch_of(slot).0 + 1);
         let is_missing = self
@@ -126,10 +132,11 @@ impl Schedule {
         })
     }
 
-    /// Whether this node could have missed a reorg that changed the duties in `resolved`. It learns of reorgs from head events, so it
-    /// cannot rule one out while those have stopped.
+    /// Whether this node could have missed a reorg that changed the duties in `resolved`. The node learns of reorgs from head events, so it
+    /// is blind to reorgs while no head events arrive.
     ///
-    /// True if the latest head and the fetch of the duties are each at least `SILENT_SLOTS` slots older than `slot`.
+    /// True if the current slot, `slot`, is at least `SILENT_SLOTS` past both the head block's slot and the slot in which the duties were
+    /// fetched.
     fn is_unwatched(&self, resolved: &Resolved, slot: Slot) -> bool {
         let latest_head = self.head.map_or(0, |head| head.slot.0);
         slot.0 >= latest_head.max(resolved.resolved_in.0).saturating_add(SILENT_SLOTS)

@@ -13,16 +13,16 @@ pub(super) struct Resolved {
     pub(super) proposer_dependent_root: Root,
     /// Whether a head event has shown that these duties have changed.
     pub(super) is_outdated: bool,
-    /// The previous `attester_dependent_root`, if a head event has shown it to be outdated. Kept to recognise a beacon node that still
-    /// returns the old duties from a stale cache after a reorg.
+    /// The dependent root that these attester duties had before a head event revealed a reorg. `None` if there was no such reorg.
+    ///
+    /// If a beacon node returns duties with this root again, it is serving the old duties from a stale cache.
     pub(super) superseded_root: Option<Root>,
     /// Whether some duty kinds were missing from the beacon node's response. The engine then repeats the request every slot.
     pub(super) is_partial: bool,
-    /// The first slot whose duties may be wrong, because they came from a beacon node that was missing blocks. `None` if the beacon node
-    /// was not lagging.
+    /// The first slot in which this node may have acted on wrong duties, because they came from a beacon node that was missing blocks.
+    /// `None` if there is no such doubt.
     ///
-    /// This is the slot before the one in which the duties were fetched, because newly fetched duties are still started if they are one
-    /// slot late.
+    /// For duties fetched in slot 10, this is slot 9. The node still starts the previous slot's duties, but no earlier ones.
     pub(super) lagging_since: Option<Slot>,
     /// The past slot ranges in which this node's duty assignments may have been wrong, because they came from a beacon node that was behind
     /// the chain. Maps each range's first slot to its last. Kept after the assignments are refetched, to explain duties that were missed in

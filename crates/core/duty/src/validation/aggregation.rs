@@ -1,7 +1,9 @@
-//! Validates proposed aggregates and sync committee contributions. Neither is slashable, but a dishonest value costs the validators their
-//! reward, so a leader that proposes one loses its round.
+//! Validates the aggregates and sync committee contributions that a consensus leader proposes.
 //!
-//! Verifying an aggregate's signature needs the public keys of all its attesters, which this node does not have. The beacon node rejects a
+//! Neither is slashable, but a leader could cost the validators their reward. For example, it could leave out an aggregator, or propose an
+//! aggregate with few participants. This node rejects such a proposal, and the leader loses its round.
+//!
+//! An aggregate's signature is not verified here, because this node lacks the public keys of all the attesters. The beacon node rejects a
 //! forged aggregate when it is published.
 
 use std::collections::BTreeMap;
@@ -26,12 +28,21 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether consensus has taken long enough to relax validation: at least f + 1 rounds, where f is the number of faulty nodes tolerated.
-    /// The leader may then leave out aggregators, and propose aggregates with far fewer participants than the local beacon node's.
+    /// Whether consensus has taken long enough to relax validation. That takes at least f + 1 rounds, where f is the number of faulty nodes
+    /// tolerated.
+    ///
+    /// This node then accepts a proposal that leaves out some of the cluster's aggregators. It also accepts aggregates with far fewer
+    /// participants than the local beacon node's.
     pub(crate) is_late: bool,
 }
 
-/// Validates the aggregates proposed for a slot.
+/// Validates the aggregates that the consensus leader proposes for a slot, one per aggregating validator.
+///
+/// Each aggregate must be for its validator's committee, and have the attestation data that the cluster decided on. The validator must not
+/// be known to have failed the aggregator selection.
+///
+/// Until consensus stalls (`view.is_late`), two more rules apply. No known aggregator may be left out, and each aggregate needs at least
+/// half as many participants as the local beacon node's.
 pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &AggregatorView<'_>) -> Validity {
     if let Err(reason) = intrinsic_aggregates(set, view.slot, view.fork) {
         return Validity::Refuse(reason);
@@ -128,7 +139,15 @@ pub(crate) struct ContributionView<'a> {
     pub(crate) is_late: bool,
 }
 
-/// Validates the sync committee contributions proposed for a slot.
+/// Validates the sync committee contributions that the consensus leader proposes for a slot, keyed by aggregating validator.
+///
+/// Each contribution must be for one of its validator's subcommittees, and for the block in that validator's sync committee message. It is
+/// rejected if the validator's selection proof shows that the validator is not an aggregator.
+///
+/// Until consensus stalls (`view.is_late`), two more rules apply:
+///
+/// - `set` must include each known aggregator for which this node has a fully signed sync committee message.
+/// - Each contribution needs at least half as many participants as the local beacon node's.
 pub(crate) fn contributions(
     set: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>,
     view: &ContributionView<'_>,
@@ -192,7 +211,12 @@ fn check_membership(
     Ok(())
 }
 
-/// The checks of contributions that do not depend on the state of the chain.
+/// Checks that proposed sync committee contributions are well formed, without using chain state:
+///
+/// - There is at least one validator, and each has at least one contribution.
+/// - Each validator's contributions are in strictly ascending order of subcommittee.
+/// - Each contribution is for `slot`, and has a participant.
+/// - Contributions for the same subcommittee and block are identical.
 pub(super) fn intrinsic_contributions(
     set: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>,
     slot: Slot,
@@ -221,14 +245,14 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// Checks that the consensus leader's aggregates or contributions have enough participants. Always accepts once consensus has stalled
-/// (`is_late`).
+/// Decides whether the consensus leader's aggregates or contributions have enough participants. `is_thin` says whether any of them has
+/// fewer than half the participants of the local beacon node's version. If so, the proposal is rejected.
 ///
-/// `is_thin` is true if at least one of them has fewer than half the participants of the local beacon node's version. It is `None` if the
-/// beacon node has returned nothing yet, and the result is then normally to wait.
+/// If `is_thin` is `None`, there is no local version yet, and the result is to wait. But this node fetches a local version only for the
+/// validators that `selected` marks as aggregators. If there are none, as just after startup, waiting is pointless and the proposal is
+/// accepted.
 ///
-/// But if `selected` shows no validator as an aggregator, this node has nothing to fetch and compare. It then accepts, because its peers
-/// need its vote now. This can happen just after startup, while the node still lacks the selection proofs.
+/// Once consensus has stalled (`is_late`), the proposal is always accepted.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,

@@ -43,14 +43,16 @@ pub(crate) struct ProposerView<'a> {
     /// The block that this node would propose itself, if its beacon node has built one. Validation compares the consensus leader's block
     /// with it, for example to see whether the leader's block pays enough.
     pub(crate) alternative: Alternative,
-    /// Whether the local beacon node responded without a usable block.
+    /// Whether this node's own request for a block has failed. For example, the beacon node returned an error or timed out, or this node
+    /// rejected the block that it returned.
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// Whether validation is relaxed, so that the cluster does not miss the proposal. The block may then reorg out the latest block of this
-    /// node's chain. In most cases, it may also pay the proposer too little.
+    /// Whether validation is relaxed, so that the cluster does not miss the proposal. The block is then allowed to orphan the latest block
+    /// of this node's chain. Its payment also goes unchecked, except for a builder's bid in the first round.
     ///
-    /// This is set when an honest node probably sees the chain differently. With at most f faulty nodes, either of these shows that:
+    /// Validation is relaxed when an honest node probably sees the chain differently from this one. With at most f faulty nodes, there are
+    /// two signs of such a difference:
     ///
     /// - f + 1 nodes have proposed or voted for the block.
     /// - Consensus has gone undecided for at least f + 1 rounds (`is_late`), which faulty leaders alone cannot cause.
@@ -66,17 +68,21 @@ pub(crate) struct ProposerView<'a> {
     ///
     /// Always false if f = 0, because the consensus leader alone would reach that count without a second opinion.
     pub(crate) is_seconded: bool,
-    /// Whether QBFT consensus on the block is still in round 1. If rounds are being skipped, this is also true in later rounds until round
-    /// 1's normal deadline.
+    /// Whether consensus on the block is still within the time of its first round. If the nodes end round 1 early, this stays true until
+    /// round 1 would have timed out.
+    ///
+    /// This early, there is still time to reject a low builder bid and try another leader. Later, further rejections risk missing the
+    /// proposal.
     pub(crate) is_first_round: bool,
 }
 
-/// The block from this node's own beacon node, if it has built one. The consensus leader's block is compared with it, for example to check
-/// that it pays enough.
+/// Whether this node's own beacon node has built a block for the slot, may still build one, or has run out of time.
+///
+/// That block is the reference for validating the consensus leader's block. For example, it shows how much the proposer could earn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alternative {
-    /// The local beacon node has not built a block yet, but may still do so in time to judge the block that the consensus leader has
-    /// proposed.
+    /// The local beacon node has not built a block yet, and this node is still waiting for one to compare with the consensus leader's
+    /// block.
     Awaited,
     /// The local beacon node did not build a block in time, so there is nothing to compare the consensus leader's block with.
     Missing,
@@ -116,7 +122,14 @@ impl OwnBlock {
     }
 }
 
-/// Validates the block proposed for a slot.
+/// Validates the block that the consensus leader proposes for the validator `key`. Returns `Wait` while this node lacks the information to
+/// decide.
+///
+/// The block must have the right slot, fork, blob count, proposer and RANDAO reveal. The local beacon node must have fully verified its
+/// parent. The block must not be much worse than this node's own, in what it builds on or what it pays.
+///
+/// The fee recipient must be right too, except in a builder's block before Gloas, where it cannot be checked. Such a block passes only if
+/// the cluster accepts builder blocks.
 pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let slot = (view.slot, view.fork);
     if let Err(reason) = intrinsic(proposal, slot, view.fee_recipients, view.takes_builders) {
@@ -141,8 +154,12 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
     }
 }
 
-/// Checks a valid block against the local beacon node's view. The block must not have a stale parent, drop its parent's payload, or pay too
-/// little compared with the local block.
+/// The last stage of block validation: checks that the consensus leader's block is not much worse than this node could propose itself. The
+/// block is rejected for any of these faults:
+///
+/// - It would orphan too many blocks of the local chain (`is_stale`).
+/// - From Gloas on, it does not build on its parent's execution payload although it could (`parent_payload`).
+/// - It pays the proposer too little, such as under half of what the local block pays (`payment`).
 fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_stale(proposal, view) {
         return Validity::Refuse(Reason::StaleParent);
@@ -155,15 +172,14 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Whether this node checks that the consensus leader's block pays the proposer enough.
+/// Whether to check what the consensus leader's block pays the proposer, such as the size of its builder bid.
 ///
-/// It always does, unless there are signs that honest nodes see the chain differently (`view.is_lenient`). It then skips the check in any
-/// of these cases:
+/// The check normally applies. When validation is relaxed so as not to miss the proposal (`view.is_lenient`), only a builder's bid is
+/// checked, and only in the first round. A low bid is how a dishonest leader could profit.
 ///
-/// - The block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
-/// - The first consensus round is over, and the proposal could be missed.
-/// - The bid is above zero, there is no local block to compare it with, and f + 1 nodes support the block (`view.is_seconded`). Their
-///   support alone is not enough, because a node without a good block of its own would accept a low bid.
+/// Even that check is skipped if this node has no block of its own to compare with, the bid is above zero, and f + 1 nodes back the block
+/// (`view.is_seconded`). A node with its own block does not defer to those f + 1 nodes. They may have accepted a low bid only for lack of a
+/// good block of their own.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -197,8 +213,17 @@ fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Checks that the proposed block builds on the right execution payload. Used when this node has no block of its own to compare with.
-/// Relies instead on what the local beacon nodes have reported about the payload of the block's parent.
+/// Checks that the proposed block does not skip its parent's execution payload without cause (Gloas). Used when this node has no block of
+/// its own to compare with.
+///
+/// The block is accepted if this node's own block request has failed and f + 1 nodes back the block. Otherwise a block that skips the
+/// payload is judged by what the local beacon nodes say about that payload:
+///
+/// - Present: reject.
+/// - Absent, or nothing is known about the payload: accept.
+/// - Known by its hash, but not reported as present or absent: accept only if f + 1 nodes back the block.
+///
+/// In the last two cases, this node may first wait for its own block, which is better evidence.
 fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     // A payload that is present may have arrived too late to build on. Only a local block would show that, so follow the peers.
     if view.has_own_block_failed && view.is_seconded {
@@ -242,12 +267,13 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     view.later_blocks >= too_many && !is_own_parent
 }
 
-/// Checks that the proposed block pays the proposer enough, compared with the block from this node's own beacon node. The payment is known
-/// in only two cases, and any other block passes:
+/// Checks that the consensus leader's block pays the proposer enough. The reference is the local block, built by this node's own beacon
+/// node.
 ///
-/// - The block has a builder's bid. The bid must reach both the configured minimum and half of what this node's block pays. See
-///   `is_fair_bid` for the exceptions.
-/// - The payload is empty, so it pays no fees. The block is rejected if this node's block pays at least 0.01 ETH (`WORTH_A_ROUND_GWEI`).
+/// - A block with a builder's bid must normally pay both the configured minimum bid and half of what the local block pays (`is_fair_bid`).
+///   If no local block arrives, any non-zero bid that reaches the minimum passes.
+/// - A block with an empty payload pays nothing. It is rejected if the local block pays at least 0.01 ETH (`WORTH_A_ROUND_GWEI`).
+/// - Any other block passes, because this node cannot tell what the block pays.
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {
@@ -265,13 +291,14 @@ fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_enough { Validity::Accept } else { Validity::Refuse(Reason::PaysTooLittle) }
 }
 
-/// Whether the builder bid in the consensus leader's block, `bid` in Gwei, is high enough. Without this check, the leader could take a bid
-/// of zero from a builder that it controls, and keep the fees.
+/// Whether `bid`, the builder's bid in the consensus leader's block, is high enough. The amount is in Gwei. Without this check, the leader
+/// could take a bid of zero from a builder that it controls, and keep the fees.
 ///
-/// `own` is the local beacon node's block. Returns false if its value is unknown. Otherwise the bid must reach both of these:
+/// The reference is `own`, the local beacon node's block. If its value is unknown, no bid passes. Otherwise `bid` must reach both of these
+/// amounts:
 ///
-/// - The configured minimum bid. If `own` also uses a builder's bid and that is lower, matching it is enough.
-/// - Half the value of `own`. If builders are disabled and `own` is self-built, its full value.
+/// - The configured minimum bid, or the bid in `own` if that is lower.
+/// - Half the value of `own`. This rises to the whole value of `own` if builders are disabled and `own` is self-built.
 fn is_fair_bid(bid: u64, own: OwnBlock, view: &ProposerView<'_>) -> bool {
     // The local beacon node saw the public bids too, and preferred a payload whose value it does not report.
     let Some(pays) = own.pays_gwei else { return false };

@@ -28,8 +28,8 @@ pub enum PeerLock {
     Unknown,
     /// The peer runs the same lock as this node.
     Same,
-    /// The peer has a different cluster lock, but has not announced a different set of key shares. Typically, one of the two locks has
-    /// additional validators.
+    /// The peer has a different cluster lock, but nothing suggests that a resharing separates the two locks. Typically one lock just has
+    /// additional validators, which leaves the existing key shares unchanged.
     Other,
     /// The peer still uses key shares from before a resharing that this node has completed.
     OldShares,
@@ -38,8 +38,8 @@ pub enum PeerLock {
     OtherShares,
 }
 
-/// The facts needed to decide whether a peer's different cluster lock is just a normal delay during a cluster change, or deserves a
-/// warning.
+/// How a peer's cluster lock differs from this node's, for how long, and whether either node is about to switch. Used to decide whether to
+/// warn of the mismatch. A brief mismatch is normal, because nodes load a new lock at different times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Comparison {
     /// How the peer's cluster lock relates to this node's.
@@ -54,8 +54,10 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two has
-    /// missed a cluster change. The outdated node lacks the new key shares, and is not told of further suggested changes.
+    /// Whether this node and the peer have used different cluster locks for too long. If so, one of the two has missed a cluster change.
+    ///
+    /// A short mismatch is normal, because each node loads a new lock by restarting. The limit is usually `RESTART_SLOTS`. After validators
+    /// are added, the nodes restart one at a time. While such a restart is pending, the limit is longer: 22 epochs in a cluster of four.
     pub(super) fn is_overdue(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
@@ -83,14 +85,16 @@ impl Comparison {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The cluster still uses the restored key shares. Either this node's operator has confirmed that by hand, or every peer has the same
-    /// cluster lock and none reports a resharing.
+    /// cluster lock as this node and none reports a resharing.
     ///
-    /// The doppelganger check can pass on epochs without attestations only in this state. Otherwise the validators might be quiet just
-    /// because the nodes with newer shares are offline.
+    /// Only in this state do epochs without attestations count towards the doppelganger check. Without the confirmation, such silence could
+    /// just mean that the cluster has newer shares on nodes that are offline.
     Confirmed,
-    /// It is not yet known whether the cluster still uses the restored key shares. Lists the peers that have yet to confirm this by running
-    /// the same cluster lock, with no expiry set for its shares. A one-operator cluster has no peers, so the list is empty and the operator
-    /// must confirm by hand.
+    /// It is not yet known whether the cluster still uses the restored key shares.
+    ///
+    /// Lists the peers whose confirmation is missing. A peer confirms the shares by running the same cluster lock as this node, and
+    /// reporting no resharing that will replace them. A one-operator cluster has no peers, so the list is empty and the operator must
+    /// confirm by hand.
     Unconfirmed(Vec<PeerIndex>),
     /// The listed peers use key shares that are unknown to this node, so the restored shares are considered outdated. The list is longer
     /// than the number of faulty nodes that the cluster tolerates.
@@ -98,14 +102,13 @@ pub enum RestoredShares {
 }
 
 impl RestoredShares {
-    /// Decides whether the cluster still uses the key shares that were restored from a backup:
+    /// Decides whether the cluster still uses the key shares that this node restored from a backup. The first rule that applies wins:
     ///
-    /// - `Replaced` if more peers use unknown shares than the cluster tolerates as faulty.
-    /// - Otherwise `Confirmed` if this node's operator has recently confirmed the shares by hand, or if every peer has this node's cluster
-    ///   lock and none has a resharing scheduled.
+    /// - `Replaced` if more peers than could be faulty use a set of shares that this node has never had.
+    /// - `Confirmed` if this node's operator has confirmed the shares by hand in the last day (`CONFIRMATION_S`).
+    /// - `Confirmed` if every peer has this node's cluster lock, and none has a resharing scheduled. A threshold of peers is not enough,
+    ///   because they might all be outdated too, for example after restoring old backups.
     /// - Otherwise `Unconfirmed`.
-    ///
-    /// A mere threshold of peers is not enough. They might be outdated too, and cut off from the nodes with newer shares.
     ///
     /// `peers_with_last_epoch` lists the peers with a resharing scheduled. `confirmed_at`, the time of the operator's confirmation, and
     /// `now` are Unix seconds.
@@ -141,7 +144,7 @@ impl RestoredShares {
 /// What this node knows about one operator's key shares for the current lock: whether they work, and whether they are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
-    /// How the cluster lock that this operator's node uses compares with the local node's.
+    /// How the cluster lock that this operator's node uses compares with the local node's lock.
     pub(super) lock: PeerLock,
     /// Whether this operator's node reports that it has a backup of all the key shares that it currently uses.
     pub(super) has_backup: bool,
@@ -173,8 +176,8 @@ pub enum Retention {
     /// Keep the key shares from before the resharing, because some operators have not yet shown that their new shares work and are backed
     /// up. Maps each unmet requirement to the operators that have yet to meet it.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
-    /// Keep the key shares from before the resharing until this epoch begins. All operators are ready, but the minimum retention time has
-    /// not passed.
+    /// Keep the old key shares until the given epoch begins. Every operator's new shares are working and have a backup, but the minimum
+    /// retention time has not passed.
     WaitUntil(Epoch),
     /// Delete the old key shares. Every operator's new shares are working and have a backup.
     Delete,

@@ -70,11 +70,11 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the backup's decryption key once a node restored from that backup no longer needs it.
+    /// Deletes the secret recovery key that came with a restored backup, once the node no longer needs the key.
     ///
-    /// If the backup is outdated, the node uses the key to decrypt its newer key shares, which peers store in encrypted form. So the key is
-    /// kept until the restore is complete and the node's cluster lock is evidently current: enough nodes to sign (`threshold`, counting
-    /// this one) use it.
+    /// The backup may predate a resharing. The peers store an encrypted copy of this node's newer key shares, and the recovery key decrypts
+    /// that copy. So the key is kept until the restore is complete and the node's cluster lock is evidently current. The evidence is that
+    /// `threshold` nodes, counting this one, run the same lock.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;

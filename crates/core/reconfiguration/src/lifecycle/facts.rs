@@ -1,5 +1,5 @@
-//! The inputs to `Lifecycle::step`, which decides what a running node does about its cluster lock and key shares. They come from the clock,
-//! the node's data directory and its peers.
+//! The inputs to `Lifecycle::step`, which decides when a running node switches to a new cluster lock, and when it expires, backs up or
+//! deletes key shares. The inputs come from the clock, the node's data directory and its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +43,8 @@ pub struct Facts<'a> {
 pub struct OwnLock {
     /// The cluster lock's hash, the hash of its public key shares, and the public keys of its nodes.
     pub summary: LockSummary,
-    /// This lock's place in the cluster's sequence of locks, which tells whether it is older or newer than another. The order follows from
-    /// when its key shares start signing, and then from its number of validators.
+    /// Tells whether this cluster lock is older or newer than another. The newer lock is the one whose key shares start signing later. If
+    /// both start in the same epoch, the newer lock is the one with more validators.
     pub generation: Generation,
     /// How many key shares it takes to sign.
     pub threshold: u64,
@@ -90,33 +90,40 @@ pub struct Disk {
     /// A ceremony is unfinished while its saved messages are still on disk. The node keeps them until all operators have finished, because
     /// peers may need them again.
     pub is_ceremony_over: bool,
-    /// The time at which the operator confirmed that the restored key shares are valid, in Unix seconds.
+    /// When the operator confirmed by hand that the cluster has not replaced the key shares since the restored backup was made, in Unix
+    /// seconds. `None` if there is no such confirmation.
     pub confirmed_at: Option<u64>,
     /// Whether the latest backup has all key shares of the current lock.
     pub has_backup: bool,
     /// One entry for each set of old key shares that a resharing has replaced, but that is still on disk. Each entry is the last epoch in
     /// which that set was allowed to sign, or `None` if that is unknown.
     pub old_shares: Vec<Option<Epoch>>,
-    /// The public encryption keys of this node's backups. Each backup holds the matching secret key. The node encrypts its later key shares
-    /// to these keys and has its peers store the result, so that an older backup can still recover those shares.
+    /// The public encryption keys of this node's backups. Each backup holds the matching secret key.
+    ///
+    /// When the node gets new key shares, it encrypts them to these keys and has its peers store the result. A backup made before the new
+    /// shares existed can then still recover them.
     pub recovery_keys: RecoveryKeys,
-    /// Whether the node was restored from a backup and still has that backup's decryption key. The key decrypts the copies of this node's
-    /// key shares that peers store.
+    /// Whether the private recovery key from a restored backup is on disk.
+    ///
+    /// The cluster may have reshared since the backup was made. Peers then store this node's newer key shares in encrypted form, and the
+    /// recovery key decrypts them. The key is deleted once the restore is complete and the node's cluster lock is known to be current.
     pub has_secret: bool,
     /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
-    /// One unencrypted header for each share bundle on disk. A share bundle is an encrypted copy of one node's key shares, either this
-    /// node's or a peer's.
+    /// The header of each share bundle on disk, which names the bundle's owner and cluster lock.
+    ///
+    /// A share bundle is an encrypted copy of one node's key shares. Nodes store their peers' bundles as well as their own, so that a peer
+    /// can recover shares that are newer than its backup.
     pub share_bundles: Vec<Label>,
     /// Whether a peer stores an encrypted copy of this node's key shares (a share bundle).
     ///
     /// After a restore from backup, this is the only sign that such a copy exists, because the node no longer has it on its own disk.
     pub has_bundle_at_peer: bool,
-    /// The voluntary exits that this node has signed with its current key shares, but not yet with the new shares from a resharing. Covers
-    /// only exits that too few operators have signed so far.
+    /// The pending voluntary exits that this node has yet to sign with its new key shares from a resharing. An exit is pending if this node
+    /// has signed it with the current shares, but the partial signatures have not reached the threshold.
     ///
-    /// The node signs them again with the new shares, unless the resharing lowers the threshold. The operator never agreed that fewer
-    /// operators could complete these exits.
+    /// If the resharing lowers the threshold, the node does not sign these exits again. Doing so would let fewer operators complete an exit
+    /// than this operator agreed to.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The stored state of the brake, which halts signing after a slashing. `None` if one of its files cannot be read.
     pub brake: Option<StoredBrake>,
@@ -127,8 +134,9 @@ pub struct Disk {
 pub struct Operator {
     /// Whether the operator's node is connected to the local node.
     pub is_connected: bool,
-    /// A short hash that identifies the set of key shares that the operator's node says it uses. It covers the public shares of all
-    /// operators, so it is normally the same on every node. Set only if it differs from the local node's hash.
+    /// Normally `None`. If the operator's node announces a different set of key shares from the local node's, this is a short hash that
+    /// identifies the announced set. A set comprises the public shares of all operators, so all nodes of a cluster normally announce the
+    /// same one.
     pub other_shares: Option<SharesTag>,
     /// If the operator runs a second node, a short hash that identifies that node's set of key shares. After a cluster change with `phalanx
     /// edit`, an operator runs two nodes: the old one signs until its shares expire, and the new one takes over with the new shares.
@@ -138,10 +146,11 @@ pub struct Operator {
     /// The hash of the new cluster lock that this operator's node will switch to after a cluster change. An all-zero hash means that no
     /// switch is pending. `None` means unknown, because the node's release does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the operator's node reports that it knows of a last epoch for its key shares, after which new shares take over.
+    /// Whether the operator's node reports that its key shares will stop signing after a known epoch, so that new shares can take over.
+    /// This commitment is called a *promise*.
     ///
-    /// This does not prove that its slashing DB enforces that limit yet. The node may only have read the epoch in the messages about a
-    /// cluster change.
+    /// The node reports the promise as soon as it learns of the epoch, which can be before its slashing DB has stored that epoch. So the
+    /// report does not prove that the promise is enforced yet.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,
@@ -151,11 +160,11 @@ pub struct Operator {
     pub attested_in: Option<Epoch>,
 }
 
-/// Returns a hash that identifies the set of key shares that the peer uses, if it is not the set in this node's cluster lock.
+/// Returns the hash of the peer's set of key shares, if that set conflicts with the one in this node's cluster lock.
 ///
-/// After a resharing with `phalanx edit`, an operator may run two nodes, one with the old shares and one with the new. The new set
-/// (`peer.second_shares`) is returned only if this node missed that resharing. If it took part, the second node is expected, and is
-/// ignored.
+/// After a resharing with `phalanx edit`, a peer may run two nodes: one with the old shares, and a second with the new shares. The second
+/// node is expected if this node took part in the resharing, and is then ignored. If this node missed the resharing, the result is the hash
+/// of the second node's shares.
 pub(super) fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

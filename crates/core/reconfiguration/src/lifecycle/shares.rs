@@ -20,7 +20,8 @@ const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 /// is their expiry: they may sign up to and including that epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SharesState {
-    /// The key shares are valid, and no resharing is known to have set an epoch after which they stop signing.
+    /// The key shares are valid, and have no known expiry. Shares get an expiry when a resharing replaces them, so that old and new shares
+    /// never sign in the same epoch.
     #[default]
     Current,
     /// This node is in a key ceremony that replaces its key shares. It has *promised* to stop signing with the current shares after this
@@ -29,10 +30,10 @@ pub enum SharesState {
     /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its current
     /// key shares expire after the given epoch.
     LacksLock(Epoch),
-    /// The slashing DB will refuse all blocks and attestations after this epoch, so that new key shares can take over. But the running node
-    /// knows nothing of the key ceremony that stored this limit.
+    /// The slashing DB will refuse all blocks and attestations after the given epoch, but the running node has no new key shares to
+    /// continue with. Unless the operator acts, the node stops attesting and proposing then.
     ///
-    /// There are two possible causes:
+    /// The limit comes from a key ceremony that the running node knows nothing of. There are two possible causes:
     ///
     /// - The operator ran the key ceremony separately, with `phalanx edit`.
     /// - The slashing DB was restored from a backup made during a key ceremony.
@@ -67,16 +68,17 @@ pub enum Fix {
     /// - If no new cluster lock exists, remove the limit with `phalanx slashing resume --no-new-shares`, so that the current shares keep
     ///   signing.
     RunNewNode,
-    /// The cluster has new key shares, but this node does not have its own. Restore a backup: it holds the key to decrypt the copy of those
-    /// shares that the peers store. Without a backup, the cluster has to replace the operator.
+    /// The cluster has had a resharing, and this node lacks its new key shares. Restore a backup of this node, even one from before the
+    /// resharing. The peers store an encrypted copy of this node's new shares, and the backup has the key to decrypt that copy. Without a
+    /// backup, the cluster has to replace the operator.
     Restore,
     /// Several peers use a set of key shares that this node does not know, so one side has missed a resharing. Contact the other operators
     /// to find out whose shares are newer. Each operator with the older shares must stop their node and restore a backup.
     ContactOperators,
 }
 
-/// The facts from which [`SharesState::assess`] decides whether the node's key shares are current, are about to be replaced by a resharing,
-/// or already have been.
+/// What the node knows about a resharing that may replace its key shares: from its own disk, from the operators' signed reports, and from
+/// its peers' cluster locks. This is the input to [`SharesState::assess`].
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
     /// The progress of a cluster change on this node.

@@ -18,10 +18,11 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the node must call `Lifecycle::step` again, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether the key shares were restored from a backup, and it is not yet confirmed that the cluster still uses them.
+    /// Whether the key shares were restored from a backup, and neither the peers nor the operator have confirmed that the cluster still
+    /// uses them.
     ///
-    /// While this is true, epochs without attestations do not count towards passing the doppelganger check. The silence could just mean
-    /// that nodes with newer shares are offline.
+    /// While this is true, epochs without attestations do not count towards passing the doppelganger check. Nodes with newer shares could
+    /// just be offline. When they returned, old and new shares would both sign, and the validators could be slashed.
     pub doubts_shares: bool,
     /// The status of the node's cluster lock and key shares, such as whether the shares are about to expire. It is only shown to the
     /// operator, and no decision depends on it.
@@ -34,18 +35,17 @@ pub struct Step {
 /// documented as "not retried" are returned only once each time their cause arises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A security-sensitive action, such as deleting old key shares. It touches the key shares, the slashing DB, or the secret key from a
-    /// restored backup. That key decrypts the copies of this node's key shares that peers store.
+    /// An action that touches the node's secrets or its slashing DB, such as deleting old key shares.
     Keys(KeyAction),
     /// Stop (`true`) or resume (`false`) the signing of attestations and blocks. Signing stops while the cluster may have replaced this
     /// node's key shares: more peers than could be faulty report that they use a set of shares unknown to this node.
     ///
     /// This action only sets a flag in the duty engine. It is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Tell the duty engine which peers might already be signing with newer key shares.
+    /// Tell the duty engine which peers' attestations to ignore when it decides whether a node restored from a backup may start signing.
     ///
-    /// After a restore from backup, the node looks for evidence that its restored shares are still in use. Peers' attestations normally
-    /// count as such evidence, but not those of these peers.
+    /// A threshold of peers attesting with shares from the restored cluster lock normally shows that the cluster has not replaced those
+    /// shares. But the listed peers may know of a resharing that is about to replace them.
     ///
     /// This action is sent once each time the set of peers changes.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
@@ -54,11 +54,14 @@ pub enum Action {
     /// Before a planned restart, query whether the peers can sign. This action is sent once, at the start of the slot chosen for the
     /// restart, and is not retried. If the restart is postponed, it is sent again in the new slot.
     QueryPeers,
-    /// Restart the node with the same cluster lock, to leave or re-enter its process sandbox. A key ceremony or a recovery needs the key
-    /// shares, which the node cannot read inside the sandbox.
+    /// Restart the node with the same cluster lock, to turn its process sandbox off or back on.
+    ///
+    /// Inside the sandbox, the node cannot read its key shares. So the node leaves the sandbox for a key ceremony, or to recover its shares
+    /// after a restore from an outdated backup. It re-enters the sandbox afterwards.
     Restart,
-    /// Delete the stored share bundles (encrypted backups of the operators' key shares) that are no longer
-    /// [needed](crate::share_bundle::Label::is_kept).
+    /// Delete outdated share bundles, the encrypted backups of operators' key shares that this node stores.
+    ///
+    /// A bundle for an earlier cluster lock is outdated once its owner has sent one for the current lock, or has left the cluster.
     SweepBundles,
     /// Add these slashed validators to the stored state of the brake, which halts signing after a slashing.
     StoreBrake(BTreeSet<ValidatorIndex>),
@@ -73,25 +76,25 @@ pub enum Action {
 /// secret key that decrypts backups of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the slashing DB refuse all blocks and attestations after this epoch.
+    /// Make the slashing DB refuse all blocks and attestations after the given epoch.
     ///
-    /// This action is not retried, because the slashing DB recovers from a failed write itself. After a failure, the DB refuses all signing
-    /// until its file has been reopened, and then repeats the write.
+    /// This action is not retried, because the DB's own thread handles a failed write. That thread reopens the file and writes the epoch
+    /// again, and the DB refuses all signing in the meantime.
     Expire(Epoch),
     /// Sign these exits again, with the new key shares from a resharing. The node has signed them with its old shares, but they still lack
     /// enough partial signatures.
     CarryExits(BTreeSet<Exit>),
     /// Create a share bundle: an encrypted copy of this node's key shares, for its peers to store.
     ///
-    /// The fields are the hash of the cluster lock that the shares belong to, and the public keys to encrypt to. There is one key pair per
-    /// backup of this node, so a node restored from such a backup can decrypt the bundle.
+    /// The `Root` is the hash of the cluster lock that the shares belong to. The strings are the public keys to encrypt to. Each matching
+    /// secret key is in one of this node's backups, so a node restored from such a backup can decrypt the bundle.
     Seal(Root, Vec<String>),
     /// Delete the key shares that a resharing has replaced, and that the node has kept as a fallback.
     DeleteOldShares,
-    /// Delete the decryption key that came with the restored backup, now that the restore is complete.
+    /// Delete the secret recovery key that a restore from backup put on this machine, now that the restore is complete.
     ///
-    /// The key decrypts the copy of this node's key shares that peers store, and would also decrypt the copies made after future
-    /// resharings. Left on disk, it would give a thief those shares too.
+    /// After each resharing, the node encrypts its new key shares to the recovery keys of its backups, and has its peers store the result.
+    /// So a thief who found this key on disk could decrypt the node's future shares too.
     ForgetSecret,
     /// Restart the node with the new cluster lock that results from a cluster change, such as adding validators or replacing an operator.
     Switch,
@@ -114,8 +117,10 @@ pub struct Findings {
     /// Whether peers have been reporting newer key shares for at least a few seconds. The delay allows for nodes that switch at slightly
     /// different moments.
     pub are_shares_replaced: bool,
-    /// Whether the old key shares may be deleted. They must be kept for a minimum time after their last epoch. `None` if that epoch is
-    /// unknown, or if the node has no old shares.
+    /// Whether the key shares that a resharing has replaced may be deleted now, and if not, what the deletion is waiting for.
+    ///
+    /// `None` if the node has no such shares. Also `None` if it is unknown when they stopped signing, because their minimum retention time
+    /// counts from then.
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the new cluster lock after a cluster change, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
@@ -137,7 +142,7 @@ pub enum Waiting {
     /// Validators have been added to the cluster, and the nodes take turns to restart with the new cluster lock. This node restarts in the
     /// given slot.
     Turn(Slot),
-    /// The node restarts in this slot to turn its sandbox off or back on.
+    /// The node is waiting for the given slot, in which it restarts to turn its sandbox off or back on.
     ///
     /// The sandbox keeps the networking code from reading the key shares. It must be off for a key ceremony, or to fetch newer shares from
     /// peers after a restore from an outdated backup.

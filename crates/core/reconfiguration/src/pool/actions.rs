@@ -16,8 +16,9 @@ pub enum Action {
     /// Combine the partial signatures that the operators have sent, and apply the suggested change, such as a fee change or an exit. Then
     /// call [`SuggestionPool::finish`].
     Combine(Id),
-    /// Begin the key ceremony that carries out this cluster change, and call [`SuggestionPool::set_ceremony`]. When it ends, call
-    /// [`SuggestionPool::report_change`] on success, or [`SuggestionPool::fail`].
+    /// Begin the key ceremony that carries out this cluster change, and pass the change's ID to [`SuggestionPool::set_ceremony`].
+    ///
+    /// If the ceremony succeeds, call [`SuggestionPool::report_change`]. If the ceremony fails, call [`SuggestionPool::fail`].
     Begin(Id),
     /// Abort the key ceremony for this cluster change, unless this node has already signed the cluster lock that the ceremony produces.
     CallOff(Id),
@@ -62,11 +63,11 @@ impl SuggestionPool {
     /// Whether this node should now send its peers its partial signatures for the cluster change in `entry`. Call this only for a change
     /// that needs no key ceremony, such as a fee change or an exit.
     ///
-    /// True if the change has enough approvals and the signatures have not been sent yet. This operator's approval must have been given
-    /// locally, not just received over the network.
+    /// True if the change has enough approvals, this node's operator approved it on this machine, and the signatures have not been sent
+    /// yet.
     ///
-    /// Always false for this operator's own request for pre-signed exit files. The CLI sends those signatures, after it has written the
-    /// files.
+    /// The exception is an `entry` in which this node's own operator requests pre-signed exit files. Peers close such a request as soon as
+    /// they get the requester's signatures. So the node holds its signatures back, and the CLI command sends them after writing the files.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
         // A suggestion with a recipient requests signed exits as files. If our own operator made such a suggestion, the node must not send
         // the signatures. The operator's CLI command sends them, after it has written the files.
@@ -79,14 +80,15 @@ impl SuggestionPool {
     }
 }
 
-/// Whether the node should now combine the operators' partial signatures for the change in `entry`, which must need no key ceremony. True
-/// once enough operators have sent theirs, unless the change is done, expired or superseded.
+/// Whether the node should now combine the operators' partial signatures for the cluster change in `entry`. Only changes without a key
+/// ceremony have such signatures, for example a fee change or an exit.
 ///
-/// Exits are combined even if superseded. A node that was offline may see the validators exiting, and mark the change as superseded, before
-/// it receives the signatures that caused the exit.
+/// True once enough operators have sent their signatures, unless the change is done or expired. There are two special cases:
 ///
-/// Always false for a request for pre-signed exit files. Those signatures are encrypted to the requesting operator, so the node cannot read
-/// them.
+/// - A change that a newer one has superseded is not combined, unless it is an exit. A node that was offline may see the validators
+///   exiting, and mark the exit as superseded, before it receives the signatures that caused the exit.
+/// - A request for pre-signed exit files is never combined. Those signatures are encrypted to the requesting operator, so the node cannot
+///   read them.
 pub(super) fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();

@@ -5,13 +5,16 @@ use eth::Root;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// The hashes and node public keys of a cluster lock. When a newer lock replaces this one, each operator signs a report of that. This
-/// summary is enough to verify those reports without the full lock.
+/// The parts of a cluster lock that are needed to verify that the lock was replaced.
+///
+/// When a cluster moves to a new lock, each operator of the old lock signs a statement saying so. A summary of the old lock is enough to
+/// verify those statements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
     /// The lock's hash.
     pub hash: Root,
-    /// The hash of the lock's key shares ([`Lock::shares_hash`]).
+    /// A hash of the public keys of the first validator's key shares ([`Lock::shares_hash`]). It identifies the shares of all validators in
+    /// the lock, because they change together.
     pub shares: Root,
     /// The public keys of the operators' nodes, in the lock's order.
     pub nodes: Vec<NodePublicKey>,

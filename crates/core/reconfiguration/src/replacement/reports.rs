@@ -71,8 +71,8 @@ impl Reports {
         reported_replacements().filter(is_proven).max()
     }
 
-    /// Returns what these signed reports from operators prove about `lock`: that a newer cluster lock added validators, that one replaced
-    /// the key shares, or nothing.
+    /// Returns what the operators' signed reports prove about the successor of `lock`. The successor either replaced the key shares or only
+    /// added validators. Returns `Proven::Nothing` if too few reports agree.
     pub(super) fn proven(&self, lock: &LockSummary) -> Proven {
         let Some(replacement) = self.proven_replacement(lock) else { return Proven::Nothing };
         if replacement.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }

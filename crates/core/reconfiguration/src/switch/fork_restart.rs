@@ -12,8 +12,10 @@ use super::{MAX_TURNS_LEFT_TO_BLOCKS, own_slot, restart_meets_proposal};
 /// One epoch would be too late, because the node already needs the new schedule then, to sign proposer preferences for the following epoch.
 const LEAD_EPOCHS: u64 = 2;
 
-/// A pending restart to adopt a new fork schedule. The nodes take turns to restart, since operators often update their beacon nodes at the
-/// same time.
+/// A restart that the node needs in order to load a new fork schedule, which its beacon nodes have begun to report.
+///
+/// Operators often upgrade their beacon nodes at about the same time, so several cluster nodes may see the new schedule at once. If they
+/// all restarted together, the cluster would stop signing. So the nodes take turns.
 pub struct ForkRestart<'a> {
     me: PeerIndex,
     nodes: usize,

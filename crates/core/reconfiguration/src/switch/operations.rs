@@ -19,10 +19,10 @@ pub struct Plan {
     /// The last epoch in which the old key shares may sign. `None` if the new cluster lock only adds validators, so that those shares stay
     /// valid.
     pub last_epoch: Option<Epoch>,
-    /// Whether there is proof that a resharing has already replaced this node's current key shares.
+    /// Whether the node has proof that a resharing has replaced its current key shares.
     ///
-    /// If so, and the new cluster lock only adds validators, that lock still uses the replaced shares. It is then archived instead of
-    /// installed, unless the switch to it has already begun.
+    /// If true, a new cluster lock that only adds validators is obsolete, because it still uses those shares. Such a lock is archived
+    /// instead of installed, unless its installation is already under way (`has_begun`).
     pub have_shares_ended: bool,
     /// Whether to keep this node's pending voluntary exits, which too few operators have signed so far, under the new cluster lock. The
     /// node signs them again with its new key shares before it switches locks. See [`carries_exits`](super::carries_exits).
@@ -35,11 +35,12 @@ pub enum Operation {
     /// Move the new cluster lock's directory to the archive instead of installing it. That lock is obsolete: it relies on key shares that
     /// another cluster change has replaced.
     ArchiveNextLock,
-    /// Decide which pending voluntary exits to keep under the new cluster lock. An exit is *pending* if this node has signed it, but too
-    /// few other operators have.
+    /// Delete the pending voluntary exits that must not carry over to the new cluster lock. An exit is *pending* if this node has signed
+    /// it, but too few other operators have.
     ///
-    /// By this step, the node has normally signed each one again with its new key shares. If `are_carried` is true, keep the new signatures
-    /// of the exits that are still pending. Otherwise keep none.
+    /// By this point, the node has normally signed each pending exit again with its new key shares. An exit survives the switch only
+    /// through that new signature. This step deletes the new signatures of exits that have been cancelled since. If the new lock lowers the
+    /// threshold, `are_carried` is false and all the new signatures are deleted.
     SelectExits {
         /// Whether voluntary exits that still lack enough partial signatures are kept under the new cluster lock. False if that lock has a
         /// lower threshold. The operator signed those exits under the old threshold, and did not agree that fewer operators could complete
@@ -67,10 +68,11 @@ pub enum Operation {
     ArchiveKeystores,
     /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
-    /// Delete the stored selection proofs and partial exit signatures that were made with the old key shares. Move the partial exit
-    /// signatures made with the new shares into their place.
+    /// Delete the selection proofs and partial exit signatures that were made with the old key shares. Then move the exit signatures made
+    /// with the new shares from the staging directory into the node's exits directory.
     ReplaceSignatures,
-    /// Record on disk that the new key shares begin signing after this epoch, which is the last one for the old shares.
+    /// Record on disk when the new key shares begin to sign. The value is the old shares' last epoch, so `NoteBegin(100)` means that the
+    /// new shares sign from epoch 101.
     NoteBegin(Epoch),
     /// Record on disk that the new key shares have signed nothing yet, and may sign after the given epoch. The next start then need not ask
     /// the peers whether the slashing DB is missing signatures.

@@ -26,13 +26,14 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestation records to export for one validator. The first holds the validator's lower bound for signing (a source and a
-/// target epoch), so that the importing client adopts it. The records above that bound follow. The list is empty if the validator has no
-/// lower bound for attestations.
+/// Returns the attestation records to export for one validator. The list is empty if the validator has no lower bound for attestations.
 ///
-/// If a slashable history was imported, a record can have its source below the bound and its target above it, or the reverse. The importing
-/// client would take the lower epoch as its own bound, and could sign what this database refuses. In that case, only one record is
-/// returned, with the highest source and the highest target in `history`.
+/// Under EIP-3076, the importing client takes the lowest source and the lowest target in the file as its lower bounds for signing. So the
+/// first record holds this database's bounds, and the records above the bounds follow.
+///
+/// After a slashable history was imported, a record may straddle the bounds. For example, the bounds are source 5 and target 10, and a
+/// record has source 3 and target 12. Exporting that record would lower the importing client's source bound to 3. In that case, only one
+/// record is returned, with the highest source and the highest target in `history`.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
@@ -70,8 +71,10 @@ fn exported_attestation_at(history: &History, mark: AttestationEpochs) -> Record
     exported_record(history, Signable::Attestation { source: mark.source, target: mark.target })
 }
 
-/// Returns the record to export for the block or attestation `what`. A signing root would let the importing client sign that exact message
-/// again. So the root is included only if this slashing DB still has it, and would allow that repeat itself.
+/// Returns the record to export for the block or attestation `what`.
+///
+/// A signing root in the record lets the importing client sign the same message again. So the root is included only if this slashing DB
+/// still has the root, and would also permit the message again.
 fn exported_record(history: &History, what: Signable) -> Record {
     match history.records().find(|record| record.what == what) {
         Some(retained) => strip_root_if_refused(history, retained),
@@ -79,9 +82,10 @@ fn exported_record(history: &History, what: Signable) -> Record {
     }
 }
 
-/// Removes the record's signing root unless this slashing DB would allow the same message to be signed again. It may refuse even an exact
-/// repeat, for example if the message conflicts with an imported record. If the root were exported, the importing client would allow that
-/// repeat.
+/// Prepares `record` for export, by removing its signing root if this slashing DB would refuse to sign the message again.
+///
+/// A slashing DB normally permits a message again if it has that message's signing root. But this DB refuses if, for example, the message
+/// conflicts with an imported record. Removing the root makes the importing client refuse too.
 fn strip_root_if_refused(history: &History, record: Record) -> Record {
     match record.signing_root {
         Some(root) if history.check(record.what, root).is_ok() => record,

@@ -24,7 +24,7 @@ pub enum Strategy {
 /// A summary of importing an EIP-3076 interchange file: which validators were imported or skipped, and which records are slashable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
-    /// The validators that are in both the ledger and the file.
+    /// The validators whose history was imported. These are the file's validators that were already registered in the slashing DB.
     pub validators: Vec<GroupKey>,
     /// Validator keys that are in the file but are not registered in the ledger. Nothing was imported for them.
     pub unknown: Vec<PublicKeyBytes>,
@@ -106,7 +106,8 @@ fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, 
     Ok(by_key)
 }
 
-/// The state of an import into one validator's history.
+/// The working data for importing records into one validator's signing history. It holds the history being updated, the imported records to
+/// store, and the conflicts found so far.
 struct Merge {
     key: GroupKey,
     history: History,

@@ -11,8 +11,10 @@ use cluster::GroupKey;
 use crate::history::History;
 use crate::{Batch, Contents, Record, Watermark};
 
-/// Asserts that each validator's highest epochs and slot are the same in memory as in the store. Loading the ledger prunes old records.
-/// This check ensures that pruning did not lower those values, which could allow a slashable signature.
+/// Asserts that each validator's highest epochs and slot are the same in memory (`histories`) as on disk (`contents`).
+///
+/// When the slashing DB is loaded, only the newest records are kept in memory. If dropping the older records lowered one of these values,
+/// the DB could allow a slashable signature.
 pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents: &Contents) {
     let floors = contents.validators.iter().map(|(key, floor)| (key, Watermark::from(*floor)));
     let records = contents.records.iter().map(|(key, record)| (key, Watermark::of(record.what)));

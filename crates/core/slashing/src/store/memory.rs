@@ -1,4 +1,5 @@
-//! An in-memory store for tests and the simulator. It behaves like a disk.
+//! An in-memory store for the slashing DB, used by tests and the simulator. It can simulate failed writes, failed syncs, and a power loss
+//! that drops unsynced data.
 
 use std::collections::BTreeMap;
 

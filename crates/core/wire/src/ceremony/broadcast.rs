@@ -11,11 +11,11 @@ use crate::charon::{any, shortened};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The protobuf field numbers that carry the content of a key ceremony broadcast. A broadcast has two steps, so that all peers are sure to
-/// get the same content:
+/// The protobuf field number of the content in a request to sign a key ceremony broadcast.
 ///
-/// 1. The sender asks each peer to sign the content, which goes in field `IN_REQUEST`.
-/// 2. It sends the content again with the collected signatures, this time in field `IN_MESSAGE`.
+/// A broadcast takes two messages, so that all peers are sure to get the same content. First the sender asks each peer to sign the content.
+/// Then it sends a final message with the content and all the signatures. In that final message, the content's field number is
+/// `IN_MESSAGE`.
 const IN_REQUEST: u32 = 3;
 const IN_MESSAGE: u32 = 2;
 /// The maximum number of operators' signatures that are read from a received broadcast. Any further ones are ignored. No key ceremony has

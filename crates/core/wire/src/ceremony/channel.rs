@@ -27,7 +27,8 @@ pub enum Channel {
     /// In the Pedersen DKG, an operator's report of whether the secret share that it received from each dealer is valid. Each report covers
     /// one validator.
     Responses = 7,
-    /// The shares that a dealer publishes after members have complained about them.
+    /// In the Pedersen DKG, a dealer's response to operators who reported that their share from this dealer was invalid. The dealer reveals
+    /// the disputed shares to all operators, so that everyone can check them.
     Justifications = 8,
     /// Carries the public key of the sender's new key share for one validator.
     ShareKeys = 9,

@@ -14,8 +14,10 @@ pub enum CharonVersion {
     /// Charon v1.10, which uses `/charon/dkg/bcast/1.0.0` to send a message to all operators. Their signatures on such a message cover only
     /// its type and content.
     V1_10,
-    /// Charon v1.11, which uses `/charon/dkg/bcast/2.0.0` to send a message to all operators. Their signatures on such a message cover its
-    /// type and content, and also the IDs of the key ceremony and of the message.
+    /// Charon v1.11, which broadcasts with `/charon/dkg/bcast/2.0.0`.
+    ///
+    /// Every operator signs a broadcast, to confirm that all have received the same content. In v1.10, the signature covers only the
+    /// content and its type. In v1.11, it also covers the ceremony's ID and the message's ID.
     V1_11,
 }
 

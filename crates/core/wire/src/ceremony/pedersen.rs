@@ -22,8 +22,8 @@ const REST: usize = 256;
 const LISTS: [u32; 2] = [2, 3];
 
 impl Codec {
-    /// Encodes an operator's ephemeral ceremony key and the public keys of its old shares. An operator without shares omits the shares
-    /// field.
+    /// Encodes the public keys that an operator announces for a Pedersen DKG. One is an ephemeral key for this ceremony. In a resharing,
+    /// the public keys of the operator's existing key shares follow. If the operator has no shares, that field is omitted.
     pub(super) fn write_ceremony_keys(&self, keys: &PedersenKeys) -> Vec<u8> {
         let mut out = Vec::new();
         put_bytes(1, &self.definition_hash, &mut out);
@@ -104,7 +104,8 @@ impl Codec {
         }))
     }
 
-    /// Decodes the public key of a peer's new share. A departing operator has no share and sends an empty key.
+    /// Decodes the public key of a peer's new key share. An operator who is leaving the cluster gets no share and sends an empty key, which
+    /// decodes to `ShareKey(None)`.
     pub(super) fn read_share_key(&self, message: &[u8]) -> Result<PedersenMessage, Reject> {
         if message.len() > REST {
             return Err(Reject::Malformed("length"));

@@ -72,8 +72,8 @@ pub(super) struct FrostOpening {
 pub(super) struct FrostShare {
     #[prost(message, optional, tag = "1")]
     pub(super) parties: Option<FrostParties>,
-    /// The recipient's share number, which is its operator index plus one. The wire format repeats this number in the `parties` field, and
-    /// the recipient rejects the message if either copy is wrong.
+    /// The recipient's operator index plus one. The wire format has the same number in `parties.target`. The recipient rejects the message
+    /// unless both fields hold its own number.
     #[prost(uint32, tag = "2")]
     pub(super) member: u32,
     #[prost(bytes = "vec", tag = "3")]
@@ -125,7 +125,8 @@ pub(super) struct PedersenDeals {
     pub(super) deals: Vec<PedersenDeal>,
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub(super) commitment: Vec<Vec<u8>>,
-    /// The session ID, a hash of the operators' ephemeral keys and the validator's position among the key ceremony's validators.
+    /// The session ID, which ties this message to the key generation for one validator. The hash covers both that validator's position in
+    /// the ceremony and all operators' ephemeral keys.
     #[prost(bytes = "vec", tag = "4")]
     pub(super) session: Vec<u8>,
     /// The dealer's signature, made with its ephemeral ceremony key.

@@ -21,11 +21,11 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The `slot` value that marks partial signatures over deposit messages. `DEPOSITS` is for the smallest of the cluster's deposit amounts,
-/// `DEPOSITS + 1` for the next larger one, and so on.
+/// The code that marks a key ceremony's partial signatures as being over deposit messages.
 ///
-/// A key ceremony sends its partial signatures in the same message type as a duty does. It has no real slot, so it reuses that field to say
-/// what was signed.
+/// A ceremony sends partial signatures in the same message type as validator duties do. That type has a `slot` field, in which the ceremony
+/// puts a code for what was signed. Code 200 means deposits of the cluster's smallest deposit amount, 201 the next larger amount, and so
+/// on.
 const DEPOSITS: u64 = 200;
 
 fn slot(object: SignedObject) -> u64 {

@@ -32,10 +32,11 @@ pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {
     draft.signed(me, message.encode_to_vec().into())
 }
 
-/// Whether a peer that supports only Charon's encoding would accept the message. This requires both of the following:
+/// Whether the message can be sent to a peer that supports only Charon's encoding. This requires both of the following:
 ///
 /// - The message includes every value that it refers to by hash.
-/// - No value is a block that a Phalanx node has blinded itself. Only that node has such a block's execution payload.
+/// - No value is a block whose execution payload a Phalanx node is holding back. Such blocks use a Phalanx extension of the encoding, which
+///   Charon does not know.
 pub fn can_encode(ConsensusMessage { message, values, .. }: &ConsensusMessage) -> bool {
     missing_value(message, values).is_none() && !values.iter().any(is_held_block)
 }

@@ -28,11 +28,11 @@ fn beginning_with<'a>(bracket: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     if trimmed.starts_with(bracket) { Some(trimmed) } else { None }
 }
 
-/// Returns `ssz`, the result of decoding `bytes` as SSZ. If that decoding failed and `bytes` look like a JSON object, decodes them with
-/// `read` instead.
+/// Falls back to JSON if `bytes` could not be decoded as SSZ. `ssz` is the result of the caller's SSZ attempt. If that result is an error
+/// and `bytes` look like a JSON object, this decodes them with `read`. Otherwise it returns `ssz`.
 ///
-/// Use this where the first byte cannot tell SSZ from JSON. The type's JSON must never have the same length as a valid SSZ encoding, or it
-/// could be mistaken for SSZ.
+/// Use this for types whose SSZ may happen to start with `{`, such as a voluntary exit. The SSZ decoder must reject the type's JSON, for
+/// example because the JSON is always longer. Otherwise JSON could be mistaken for SSZ.
 pub(super) fn ssz_or_json<'a, T>(
     ssz: Result<T, DecodeError>,
     bytes: &'a [u8],

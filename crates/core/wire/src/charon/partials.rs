@@ -66,8 +66,8 @@ impl Codec {
 
     /// Decodes a set of partial signatures that the peer `from` sent in the encoding of Charon, Obol's distributed validator client.
     ///
-    /// Rejects block signatures that carry only the block's root instead of the whole block. Charon's protocol does not allow that form.
-    /// The decoder understands it only because the node uses it when it records duties for later replay.
+    /// Unlike `partial_set`, this refuses any block signature that comes with only the block's root. Charon's protocol requires the whole
+    /// block. The root-only form exists just for this node's own recordings.
     ///
     /// # Errors
     /// As for [`Codec::partial_set`].

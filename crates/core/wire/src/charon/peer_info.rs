@@ -62,15 +62,15 @@ pub struct PeerInfo {
 pub enum Ability {
     /// The node reports that it can sign its next validator duty.
     Signs = 1,
-    /// The node reports that it cannot sign its next validator duty yet, but that it will become able to sign without its operator's help.
+    /// The node is still starting, so it cannot sign its next duty yet. Its operator does not need to do anything.
     Waits = 2,
     /// The node cannot sign until something is fixed.
     Unable = 3,
 }
 
 impl Ability {
-    /// Decodes the number with which a peer reports whether it can sign the next duty. Returns `None` for an unknown number, such as one
-    /// from a later release.
+    /// Converts a wire value to an `Ability`: 1 is `Signs`, 2 is `Waits` and 3 is `Unable`. Returns `None` for any other number, which a
+    /// later release might send.
     fn from_number(number: u32) -> Option<Ability> {
         [Ability::Signs, Ability::Waits, Ability::Unable]
             .into_iter()
@@ -151,8 +151,8 @@ impl PeerInfo {
         foreign || SuiteVersion::read(&self.version).is_some_and(|version| version.numbers >= (1, 0))
     }
 
-    /// Whether the peer can decode consensus values that have several sync committee contributions for one validator. A peer that cannot
-    /// drops the whole value (docs/protocol/wire.md 4.7).
+    /// Whether the peer can decode consensus values that have several sync committee contributions for one validator. A peer without this
+    /// support drops the whole value (docs/protocol/wire.md 4.7).
     pub fn reads_plural_contributions(&self) -> bool {
         match self.client.as_str() {
             "phalanx" => true,
@@ -163,10 +163,10 @@ impl PeerInfo {
         }
     }
 
-    /// Whether the peer runs Charon v1.11-rc2 or later, the first release to decode several contributions per validator.
+    /// Whether the peer runs Charon v1.11-rc2 or later. Earlier releases cannot decode several sync contributions per validator.
     ///
-    /// A version such as v1.11-dev could be from before or after rc2. That release was also the first to report its client name, so such a
-    /// peer counts only if it has reported one.
+    /// The version v1.11-dev could be from before or after rc2. Charon has reported its client name only since rc2, so the presence of that
+    /// name decides such a case.
     fn is_since_v1_11_rc2(&self, version: &SuiteVersion<'_>) -> bool {
         let label = match version.numbers.cmp(&(1, 11)) {
             Ordering::Less => return false,

@@ -200,7 +200,8 @@ fn scored(topic: &proto::CommonTopic) -> Result<Scored, Reject> {
     })
 }
 
-/// Wraps a string in a protobuf `Any`, in the same way as [`string_any`].
+/// Wraps a string in a protobuf `Any`, and returns the `Any` as a struct rather than as encoded bytes. Charon's priority protocol sends all
+/// its strings in this form.
 fn wrap(text: &str) -> proto::Wrapped {
     let wrapped = string_any(text);
     let (type_url, value) = any::decode(&wrapped).expect("what is encoded here can be decoded");

@@ -68,11 +68,14 @@ pub(crate) struct PeerInformation {
     /// order. Bits 16 to 20 mean "unknown" for the same components.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the sender accepts builder blocks, for a sender whose operator has not set `builder-api`. Such a node accepts them only if
-    /// most operators have enabled them explicitly. `None` if the operator has set `builder-api`.
+    /// Whether the sender currently accepts builder blocks, if its operator has not set `builder-api`. `None` if the operator has set that
+    /// option.
     ///
-    /// This is separate from `builder_api_enabled`, which such a node always sets to false. Peers on Phalanx 0.6.0 would mistake true in
-    /// that field for the operator's own choice.
+    /// Without the option, a node follows the cluster: it accepts builder blocks if more than half of the operators have explicitly enabled
+    /// them.
+    ///
+    /// The result cannot go in `builder_api_enabled`, because peers on Phalanx 0.6.0 would count it as an operator's explicit choice. So
+    /// that field is false whenever this one is set.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
     /// The slot of the sender's latest signing failure that its operator has marked as fixed, with `phalanx status --dismiss`. The
@@ -121,7 +124,7 @@ pub(crate) struct PartialSignature {
     /// The signed object together with the signature. The encoding depends on the duty.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) data: Vec<u8>,
-    /// A copy of the signature inside `data`. Receivers ignore this copy, and use the one in `data`.
+    /// The same signature that `data` already contains. Receivers ignore this field, and read the signature from `data`.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) signature: Vec<u8>,
     /// The 1-based index of the key share that signed.
@@ -180,7 +183,8 @@ pub(crate) struct CommonResult {
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Wrapped>,
-    /// The options that enough peers support, such as protocol IDs, ordered by the peers' combined preference, most preferred first.
+    /// The values for `topic` that at least a threshold of the cluster's nodes support, most preferred first. For the topic `version`,
+    /// these might be `v1.11` and `v1.10`.
     #[prost(message, repeated, tag = "2")]
     pub(crate) priorities: Vec<ScoredPriority>,
 }

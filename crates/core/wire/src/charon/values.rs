@@ -23,7 +23,8 @@ pub(crate) const MAX_ENTRIES: usize = 16_384;
 const MOST_JSON: usize = 8;
 const ROOM: usize = 4096;
 
-/// Creates a consensus value by encoding and hashing `content`. `spec` determines the fork of each aggregate.
+/// Creates a consensus value by encoding and hashing `content`. Aggregate attestations and payload attestations are encoded according to
+/// their fork, which `spec` determines.
 pub fn value(spec: &Spec, content: Content) -> Value {
     let set: BTreeMap<String, Vec<u8>> = match &content {
         Content::Priorities(common) => return priorities::value(common.clone()),
@@ -43,7 +44,8 @@ pub fn value(spec: &Spec, content: Content) -> Value {
     Value { hash: Hash(hash(&bytes)), content, bytes: bytes.into() }
 }
 
-/// Returns the deterministic protobuf encoding of a set. The entries must be sorted by key.
+/// Encodes one of Charon's data sets as deterministic protobuf. A set is a map from a validator's public key, as text, to that validator's
+/// encoded duty data. The entries must be sorted by key.
 pub fn encode_set<'a>(entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
     let mut out = Vec::new();
     for (key, value) in entries {

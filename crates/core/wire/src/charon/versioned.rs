@@ -21,11 +21,11 @@ pub(super) enum BlockForm {
     Held = 2,
 }
 
-/// The error for an invalid `BlockHeader`, the bytes that Charon's encoding puts before a block. This is unrelated to a beacon block
+/// The error for an invalid `BlockHeader`, the prefix that Charon's encoding puts before a block. This is unrelated to a beacon block
 /// header.
 ///
-/// The same error is returned if the type of message does not allow the block's form, such as a bare block root where the whole block is
-/// required.
+/// The prefix says which form of the block follows, such as full or blinded. This error is also used if the message does not allow that
+/// form.
 pub(super) const BAD_BLOCK_HEADER: Reject = Reject::Malformed("block header");
 
 /// The size, in bytes, of the wire prefix before an encoded block: 8 for the fork, 1 for the `BlockForm` and 4 for the block's offset. The

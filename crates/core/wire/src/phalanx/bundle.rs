@@ -17,8 +17,10 @@ use crate::reject::Reject;
 /// lock would not work, because nodes have different locks while validators are being added.
 const SHORT_ID: usize = 6;
 
-/// The length of a validator's whole public key, in bytes. The whole key is sent if its first `SHORT_ID` bytes do not identify exactly that
-/// validator among the cluster's validators.
+/// The length of a validator's whole public key, in bytes.
+///
+/// A batch of partial signatures normally names each validator by the first `SHORT_ID` bytes of its key. The whole key is sent instead if
+/// that prefix is not enough to identify the validator in the cluster.
 const FULL_ID: usize = 48;
 
 impl Codec {

@@ -217,7 +217,7 @@ fn read_duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
     Ok(Duty::new(Slot(reader.number()?), kind))
 }
 
-/// Reads a consensus round, accepting the same range as in a signed consensus message.
+/// Reads a consensus round, which must be between 1 and `i64::MAX`. Signed consensus messages allow the same range.
 fn read_round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
     let round = reader.number()?.cast_signed();
     u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
@@ -234,8 +234,10 @@ fn read_slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
         .map(PeerMessage::Slashed)
 }
 
-/// Decodes a peer's status. Flags, duty kinds and trailing fields from later versions are ignored. Rejecting the status would make this
-/// node treat the peer as one that does not support Phalanx's own peer protocol.
+/// Decodes the status message in which a peer reports its state, such as its failed duties and whether it is leaving.
+///
+/// A later release may add flags, duty kinds or trailing fields, so unknown ones are ignored. If this node rejected the message instead, it
+/// would conclude that the peer does not support Phalanx's own protocol.
 fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
     let time = |reader: &mut Reader<'_>| reader.array().map(|bytes| Time(i64::from_le_bytes(bytes)));
     let flags = reader.byte()?;

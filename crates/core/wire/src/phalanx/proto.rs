@@ -16,18 +16,21 @@ pub(super) struct Instance {
     pub(super) nonce: Vec<u8>,
 }
 
-/// The periodic request with which a node asks a peer whether a second process is running with the node's identity.
+/// A query that a node sends to each peer periodically, for two safety checks:
 ///
-/// To detect an outdated slashing database, it may also request watermarks: the highest epochs and slot that the peer has seen the node
-/// sign.
+/// - To detect an outdated slashing database, the node can request *watermarks*: the highest epochs and slot that the peer has seen the
+///   node sign.
+/// - To detect a node that is running twice, each query names the process that sent it. The peer reports back if two processes with the
+///   same node identity are querying it.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// The timestamp (`at_ns`) copied from the last reply that the sender received from this query's recipient. It proves that the sending
+    /// The timestamp (`at_ns`) of the last reply that the querying process got from this peer. Echoing the timestamp proves that the
     /// process was running at that time.
     ///
-    /// The recipient uses it to detect a node that was started twice: two processes then prove overlapping running times.
+    /// The peer keeps the first and the last echo of each process, which it identifies by `instance`. If these intervals overlap for two
+    /// processes of one node, the node is running twice.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
     /// Whether the reply should list the highest attestation epochs and block slot that the peer has seen the querying node sign, for each
@@ -36,8 +39,10 @@ pub(super) struct WatermarkQuery {
     pub(super) wants_watermarks: bool,
 }
 
-/// A peer's response to a `WatermarkQuery`. It reports any second process that runs with the querying node's identity. If requested, it
-/// also lists the highest epochs and slot that the peer has seen that node sign.
+/// A peer's response to a `WatermarkQuery`.
+///
+/// If the peer sees a second process running with the querying node's identity, the response identifies that process. If the query asked
+/// for watermarks, the response lists the highest epochs and slot that the peer has seen the querying node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkReply {
     /// When the peer sent this reply to a `WatermarkQuery`, in nanoseconds since genesis by that peer's clock.
@@ -53,8 +58,8 @@ pub(super) struct WatermarkReply {
     /// there are several, this is the oldest.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
-    /// When the replying peer began its uninterrupted record of the attestations and blocks that other nodes sign, in nanoseconds since
-    /// genesis. Earlier releases omit it.
+    /// Since when the replying peer has been recording which attestations and blocks the other nodes sign, in nanoseconds since genesis.
+    /// `marks` may lack older signatures. The time is reset if the peer is down for more than a slot. Earlier releases omit this field.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
     /// When the replying peer's uninterrupted contact with the querying node began, in nanoseconds since genesis. The peer may have missed
@@ -63,8 +68,8 @@ pub(super) struct WatermarkReply {
     pub(super) linked_since_ns: Option<i64>,
 }
 
-/// One validator's entry in a `WatermarkReply`: the highest attestation epochs and block slot that the reply's sender has seen its
-/// recipient sign.
+/// One validator's entry in a `WatermarkReply`. It holds the highest attestation epochs and block slot that the replying node has seen the
+/// querying node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
     /// The validator's public key (not the public key of a key share).

@@ -1,8 +1,8 @@
-//! Splits each signed message into a shared part and a per-validator part (docs/protocol/fast-wire.md). This saves space when a node sends
-//! many validators' partial signatures together.
+//! Encodes the messages that validators sign, so that a bundle of partial signatures need not repeat them (docs/protocol/fast-wire.md).
 //!
-//! The shared part, such as attestation data, is called the *object*, and is sent once. Each validator's *entry* holds the rest, such as
-//! its index.
+//! Many validators often sign nearly the same message. So each message is split into an *object*, such as the attestation data, and the
+//! fields that are specific to one validator, such as its index. A bundle holds each distinct object once, followed by one *entry* for each
+//! validator that signed it. An entry has the validator's own fields and its partial signature.
 
 use std::sync::Arc;
 
@@ -74,16 +74,16 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// A closure that rebuilds the message that one validator signed, from a received batch of partial signatures.
+/// A closure that rebuilds one validator's message from a received batch of partial signatures.
 ///
-/// The closure has captured the part that the batch stores once for many validators, such as attestation data. It reads the rest, such as
-/// the validator's index, from the `Reader`.
+/// To save space, a batch splits each message in two. The shared part, such as attestation data, is sent once. The validator's own part,
+/// such as its index, is sent per validator. The closure holds the shared part, and reads one validator's part from the `Reader`.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// The inverse of `split`. Decodes `bytes`, the part of a signed message that several validators have in common, such as attestation data.
+/// Decodes `bytes`, the data that several validators share in a batch of partial signatures, such as attestation data.
 ///
-/// Returns a closure to call once per validator. It reads that validator's own fields, such as its index, and returns the whole message
-/// that the validator signed, without the signature.
+/// Returns a closure to call once per validator, with a `Reader` at that validator's entry in the batch. The closure reads the validator's
+/// own fields, such as its index. It returns the complete message that the validator's signature is for.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));

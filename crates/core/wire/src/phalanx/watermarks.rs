@@ -39,8 +39,10 @@ pub fn decode_watermark_query(bytes: &[u8]) -> Result<WatermarkQuery, Reject> {
     Ok(WatermarkQuery { instance, echo: echo_ns.map(Time), wants_watermarks })
 }
 
-/// Encodes this node's reply to a peer's `WatermarkQuery`. If the peer requested them, the reply lists the highest epochs and slot that
-/// this node has seen the peer sign.
+/// Encodes this node's reply to a peer's `WatermarkQuery`.
+///
+/// Every reply has a timestamp, and says whether this node sees the peer running twice. If the query set `wants_watermarks`, the reply also
+/// lists the highest epochs and slot that this node has seen the peer sign.
 pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     let marks = reply.seen.iter().flatten().map(|(key, mark)| encode_mark(key, mark)).collect();
     let reply = proto::WatermarkReply {

@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer};
 pub struct BlockPayment {
     /// The validator that proposed the block.
     pub proposer: ValidatorIndex,
-    /// The block's execution payload or, from Gloas on, its payload bid.
+    /// The part of the block that determines the proposer's payment. It holds the execution payload before Gloas, and the payload bid from
+    /// Gloas on.
     #[serde(rename = "terms")]
     pub kind: PaymentKind,
 }
@@ -18,9 +19,10 @@ pub struct BlockPayment {
 /// The source of a block's payment to its proposer: the execution payload before Gloas, and the bid from Gloas on.
 #[derive(Clone, Debug)]
 pub enum PaymentKind {
-    /// Before Gloas, the block contains its execution payload.
+    /// Before Gloas, the proposer is paid within the block's execution payload: through priority fees, or by a transaction from the
+    /// builder.
     Payload(Payload),
-    /// From Gloas on, the block contains a bid for a payload.
+    /// From Gloas on, the builder pays the proposer as promised in the block's bid. A block with a self-built payload has a bid too.
     Bid(Bid),
 }
 

@@ -133,8 +133,8 @@ impl From<ValidatorEntry> for Validator {
     }
 }
 
-/// One entry of a validators response, with the fields that decisions about deposits need. Duties do not depend on these fields, so only
-/// this type requires them.
+/// One entry of a Beacon API validators response, as read for checking deposits. Decoding fails if the withdrawal credentials or the
+/// effective balance are missing. Duties use the more lenient `ValidatorEntry`, because they can do without those two fields.
 #[derive(Deserialize)]
 pub(crate) struct StakeEntry {
     #[serde(with = "eth::quoted_u64")]

@@ -12,7 +12,9 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// The number of recently produced blocks whose builder's URL is kept, so that it can be submitted with the signed block. There may be
+/// For how many recently produced blocks the client remembers the builder's URL.
+///
+/// From Gloas on, a beacon node returns that URL with the unsigned block, and the client sends it back with the signed block. There may be
 /// several blocks per slot, one from each endpoint.
 const KEPT_BUILDERS: usize = 128;
 

@@ -74,7 +74,8 @@ pub(crate) struct Call {
     pub(crate) needs_head: bool,
 }
 
-/// A fallback form of a request, for endpoints that cannot handle the usual form.
+/// An alternative way to request the same data, for beacon nodes or gateways that cannot serve the usual request. The alternative uses an
+/// older API version, JSON instead of SSZ, or a full block instead of a blinded one.
 #[derive(Clone, Debug)]
 pub(crate) enum PlainerForm {
     /// The path and query that an older version of the Beacon API defines for the same request, for beacon nodes that reject the current
@@ -86,16 +87,22 @@ pub(crate) enum PlainerForm {
     FullBlock(String),
 }
 
-/// If blinded block requests are rate limited this many times in a row, the full block route is tried once. A rate limit usually covers all
-/// routes, so trying it every time would only add load. But a gateway may limit just one route.
+/// While an endpoint keeps rate limiting downloads of blinded blocks, every third rate-limit error makes the client try for the full block
+/// instead.
+///
+/// A gateway may limit only the route for blinded blocks, so the full block is worth a try. But a limit usually covers all routes, and
+/// trying after every error would just add load.
 const RATE_LIMITS_PER_FALLBACK: u32 = 3;
 
 impl PlainerForm {
-    /// Whether switching between a request's usual form and its fallback form might avoid `problem`. `self` is the fallback form, such as
-    /// an older API path or JSON instead of SSZ. `was_plainer` is true if the failed request used the fallback form.
+    /// Whether sending a failed request in a different form might avoid `problem`. For example, status 406 for an SSZ request is a reason
+    /// to try JSON.
     ///
-    /// `rate_limits` is the number of consecutive rate-limit errors, including this one. Only every `RATE_LIMITS_PER_FALLBACK`th such error
-    /// makes a request for a blinded block switch to the full block.
+    /// `self` is the request's fallback form. `was_plainer` is true if the failed attempt already used the fallback. The retry would then
+    /// use the usual form, which may work again after a beacon node upgrade.
+    ///
+    /// `rate_limits` counts the consecutive rate-limit errors, including this one. Only every third such error is a reason to try a full
+    /// block instead of a blinded one, because a rate limit usually covers both routes.
     pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool, rate_limits: u32) -> bool {
         match self {
             // A missing full block means an empty slot. Retrying would hide that behind the blinded route's rejection.
@@ -114,8 +121,8 @@ impl PlainerForm {
         }
     }
 
-    /// Returns how long this fallback stays the client's first choice for an endpoint. The period starts when the usual request fails at
-    /// that endpoint and the fallback succeeds.
+    /// Returns how long to keep using this fallback at an endpoint where it has worked, before trying the usual request again. For example,
+    /// an endpoint that failed to serve a blinded block is asked for full blocks for an hour.
     pub(crate) fn preferred_for(&self) -> Duration {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.
@@ -141,7 +148,7 @@ pub(crate) struct ApiResponse {
     pub(crate) body: Bytes,
 }
 
-/// The backoff before a block or a payload is resubmitted to an endpoint. Other failed requests are retried by their callers.
+/// The backoff between attempts to publish a block or a payload, after an endpoint has failed to accept it.
 const BACKOFF: Backoff = Backoff::between_ms(250, 500);
 
 /// An `Accept` header that prefers SSZ and falls back to JSON, which every beacon node supports.

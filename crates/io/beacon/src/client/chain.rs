@@ -132,8 +132,9 @@ impl Client {
         }
     }
 
-    /// Fetches the header of this slot's block on the beacon nodes' canonical chain. `None` does not prove that the slot is empty;
-    /// [`Client::block_at`] gives a more precise result.
+    /// Fetches the header of the canonical block in `slot`. Returns `None` if every queried endpoint responds with 404.
+    ///
+    /// A 404 can mean that the slot is empty, or just that the beacon node lacks the block. [`Client::block_at`] tells the two cases apart.
     ///
     /// # Errors
     /// An endpoint failed, and none of the others has a block in that slot.

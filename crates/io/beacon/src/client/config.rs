@@ -26,15 +26,16 @@ pub struct ClientConfig {
     pub timeout: Duration,
     /// The timeout for one endpoint to produce a block, which may include querying builders.
     pub block_timeout: Duration,
-    /// The timeout for one endpoint to accept a signed message or other submission.
+    /// The timeout for one beacon node to accept a submission, such as signed attestations.
     ///
-    /// Publishing a block is an exception. At this timeout, the block is resent to the same endpoint, and the first request keeps running.
-    /// The client gives up only when the proposal's deadline is overdue by this much.
+    /// A request to publish a block is not cancelled at this timeout. It keeps running, and a second copy may go to the same beacon node,
+    /// in case the first connection is dead. Such requests are cancelled only `submit_timeout` after the deadline that was passed to
+    /// `Client::submit_block`.
     pub submit_timeout: Duration,
-    /// Whether a slow query is retried instead of cancelled at `timeout`.
+    /// Whether a query keeps running after `timeout` instead of being cancelled.
     ///
-    /// If true, the same request may be sent to the same endpoint again while the original keeps running. The original runs until the
-    /// deadline set with `Client::until`, or for one slot if there is none.
+    /// If true, the query runs until the deadline set with `Client::until`, or for one slot if there is none. Once `timeout` has passed, a
+    /// second copy may also go to the same endpoint, if the endpoint's retry quota allows.
     pub retries_queries: bool,
     /// Whether a slow submission, such as a POST of signed attestations, is retried instead of cancelled at `submit_timeout`.
     ///

@@ -34,7 +34,8 @@ pub(crate) struct Endpoint {
     pub(super) health: Mutex<Health>,
     pub(super) warnings: Mutex<Warnings>,
     pub(super) latencies: Mutex<Latencies>,
-    /// Whether the endpoint's chain has been verified since it was last unreachable or on a different chain.
+    /// Whether the beacon node is known to be on the cluster's chain. If false, the next request first checks the beacon node's genesis and
+    /// configuration. The flag is cleared whenever that check may be outdated, for example after a broken connection.
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
@@ -43,8 +44,10 @@ pub(crate) struct Endpoint {
     /// The kinds of request for which this endpoint needed a fallback, such as an older path or JSON instead of SSZ. Each maps to the time
     /// when it switched to the fallback.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
-    /// For each kind of request, how many times in a row this endpoint has rate limited it. Only the first attempt counts, not an immediate
-    /// retry in another form, such as a full block instead of a blinded one.
+    /// For each kind of request, the number of consecutive rate-limit errors from this endpoint.
+    ///
+    /// A failed request may be retried at once in another form, such as a full block instead of a blinded one. That retry neither
+    /// increments nor resets the count.
     rate_limits: Mutex<BTreeMap<&'static str, u32>>,
 }
 

@@ -139,9 +139,17 @@ impl Listener {
         }
     }
 
-    /// Handles a broken stream. If it had been up for a while, all endpoints are tried again, this one last. If it broke at once, it counts
-    /// as a failed attempt, so that an endpoint that accepts and closes connections does not cause a busy loop. The endpoint's health does
-    /// not change: proxies close streams now and then, and a stalled chain has no events.
+    /// Decides where to reconnect after the event stream has broken or gone silent. Returns `EventItem::Gap`, which tells the subscriber
+    /// that events may be missing.
+    ///
+    /// If the stream lasted longer than the current backoff, the listener resets the backoff and starts again with all preferred endpoints.
+    /// The endpoint that broke comes after the other healthy ones.
+    ///
+    /// A shorter stream resets nothing, so that an endpoint that closes each connection at once cannot cause a busy loop. The listener
+    /// moves on to the next endpoint, and backs off once it has tried them all.
+    ///
+    /// The endpoint is never marked as unhealthy here. Proxies close streams now and then, and every stream goes silent if the chain
+    /// stalls.
     fn handle_broken_stream(&mut self, connection: &Connection, problem: Problem) -> EventItem {
         if connection.since.elapsed() > self.delay {
             self.delay = self.client.inner.config.backoff;

@@ -1,9 +1,11 @@
-//! Sends one request to one endpoint, and enforces its deadline. If needed, retries it in a fallback form, such as an older path or JSON
-//! instead of SSZ (docs/protocol/beacon-requests.md).
+//! Sends one request to one endpoint, and enforces its time limit. If needed, retries the request in a fallback form, such as an older path
+//! or JSON instead of SSZ (docs/protocol/beacon-requests.md).
 //!
-//! When the chain does not finalize, all beacon nodes tend to be slow at once. A request that is cancelled and resent would then never get
-//! a response, and would add to the load. So if `Call::is_retried` is set, the timeout only marks the request as *overdue*. The request
-//! keeps running until its response is no longer useful.
+//! When the chain does not finalize, all beacon nodes tend to be slow at once. If each slow request were cancelled and resent, none would
+//! get a response, and the load would grow.
+//!
+//! So a request with `Call::is_retried` is not cancelled at its timeout. It only becomes *overdue*, and any retry runs alongside it. An
+//! overdue request is cancelled at the deadline set with `Client::until`, or after one slot if there is none.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -16,10 +18,11 @@ use super::endpoint::Endpoint;
 use crate::error::Problem;
 
 impl Client {
-    /// Returns a clone of this client that gives up on slow requests at `deadline`, when their responses become useless.
+    /// Returns a clone of this client whose slow requests may keep running until `deadline`.
     ///
-    /// Some requests are not cancelled at their normal timeout, but keep running alongside a retry. `deadline` replaces their default limit
-    /// of one slot. It never cuts a request's normal timeout short.
+    /// This affects only the requests that `retries_queries` or `retries_submissions` in the config covers. Such a request keeps running
+    /// after its normal timeout, by default until one slot after it was sent. `deadline` replaces that default, but never shortens the
+    /// normal timeout.
     pub fn until(&self, deadline: Instant) -> Client {
         Client { deadline: Some(deadline), ..self.clone() }
     }
@@ -38,10 +41,10 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether `call` keeps running after `call.timeout`, because a late response is still useful.
+    /// Whether `call` keeps running after `call.timeout`, because a late response is still useful. This requires both of the following:
     ///
-    /// True if `call.is_retried` is set, so that the timeout only triggers a parallel retry, and the final deadline is later than the
-    /// timeout. The final deadline is set with `Client::until`, and defaults to one slot from now.
+    /// - `call.is_retried` is set.
+    /// - The client's deadline is later than the timeout. The deadline is set with `Client::until`, and defaults to one slot from now.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }
@@ -76,7 +79,8 @@ impl Client {
         Ok(value)
     }
 
-    /// Sends the request once, without trying its fallback form, and cancels it after `limit`.
+    /// Sends the request once, decodes the response with `read`, and cancels the request after `limit`. Unlike `exchange`, this never
+    /// retries, not even with JSON instead of SSZ or with an older API path.
     pub(crate) async fn exchange_within<T>(
         &self,
         limit: Duration,

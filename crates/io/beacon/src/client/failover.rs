@@ -141,8 +141,9 @@ impl Client {
 
     /// Races the endpoints in `order.preferred`, and returns the first valid response.
     ///
-    /// If they all fail or time out, tries the last-resort endpoints in `order.reserve` one at a time. A response such as "not found" ends
-    /// this fallback, because the last-resort endpoints are only meant to replace broken ones.
+    /// If they all fail or time out, tries the last-resort endpoints in `order.reserve` one at a time. These are only meant to replace
+    /// broken endpoints. So once any endpoint has given a legitimate negative response, such as "not found", no further last-resort
+    /// endpoint is tried.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,
@@ -300,9 +301,14 @@ struct InFlight {
     overdue_at: Instant,
 }
 
-/// Awaits `preferred`, the request to the preferred endpoints. Falls back to `reserve`, the request to the lower-ranked endpoints, if
-/// `preferred` takes longer than `overdue_after`, or if all preferred endpoints fail through their own fault. Not having the requested data
-/// is not a fault.
+/// Awaits `preferred`, the request to the preferred endpoints, and falls back to `reserve`, the request to the last-resort endpoints.
+/// `reserve` starts in two cases:
+///
+/// - `preferred` takes longer than `overdue_after`. Both requests then run in parallel.
+/// - `preferred` fails because all its endpoints are faulty.
+///
+/// An endpoint that merely lacks the requested data is not faulty. If `preferred` fails with such a response, its errors are returned
+/// without waiting for `reserve`.
 async fn or_reserve<T>(
     preferred: impl Future<Output = Outcome<T>>,
     overdue_after: Option<Duration>,
@@ -334,8 +340,10 @@ fn are_own_faults(failures: &[EndpointFailure]) -> bool {
     failures.iter().all(|failure| failure.problem.is_own_fault())
 }
 
-/// Records the latency of the endpoint that won a race. Endpoints that were queried before the winner and are still pending get the same
-/// latency, as a lower bound on their own.
+/// Records a latency sample after one request went to several endpoints, and `winner` was the first to succeed.
+///
+/// Endpoints that were queried before `winner` and have not responded yet get the same sample. Their real latency is unknown, but is at
+/// least `took`.
 fn record_latency(winner: &Endpoint, in_flight: &[InFlight], call: &Call, took: Duration) {
     let place = in_flight.iter().position(|one| one.endpoint.position == winner.position);
     for earlier in &in_flight[..place.unwrap_or(0)] {

@@ -1,6 +1,8 @@
-//! Tracks the chain head that each endpoint has announced. The node selects one of them with `Client::follow_head`, and this is the
-//! *followed* head. With several endpoints, validator clients get head events only for that block, and queries about the head go to the
-//! endpoints that have it.
+//! Tracks the chain head that each beacon node has announced.
+//!
+//! Several beacon nodes may disagree on the head. Whenever this node accepts a new head block, it calls `Client::follow_head`, and that
+//! block becomes the *followed* head. Validator clients get a head event only if it is about the followed head. Queries about the head go
+//! to the beacon nodes that have that block.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -26,8 +28,10 @@ const KEPT_EVENTS: usize = 32;
 /// A head block's root, and whether the block is optimistic.
 type Head = (Root, bool);
 
-/// The recent head events of all endpoints, and the head block that was chosen from them with `Client::follow_head`. Validator clients get
-/// events only for that block.
+/// Filters the beacon nodes' head events before they reach validator clients.
+///
+/// Beacon nodes can disagree on the head. So their events are buffered here, and an event is passed on only if this node adopts its block
+/// by calling `Client::follow_head`.
 pub(crate) struct Heads {
     /// Each endpoint's recent head events, newest first.
     announced: Vec<VecDeque<Announcement>>,
@@ -63,21 +67,24 @@ impl Heads {
         }
     }
 
-    /// Whether the endpoint's latest head is the one selected with `Client::follow_head`. `None` if either head is unknown.
+    /// Whether the endpoint at `position` last announced the same block that this node currently uses as the chain head. `None` if the
+    /// endpoint has announced no head, or this node has not chosen one yet.
     fn is_followed_at(&self, position: usize) -> Option<bool> {
         Some(self.announced[position].front()?.head.0 == self.followed.as_ref()?.head.0)
     }
 }
 
 impl Followed {
-    /// Forwards `event` to validator clients if it is about the head that this node follows, and no event with its topic has been forwarded
-    /// for that head yet. It may come from any endpoint, because the one that supplied the head may not support the topic.
+    /// Forwards a beacon node's head event to the validator clients, if the event is about the block that this node uses as the chain head.
     ///
-    /// `may_update` also allows a repeat for the same topic, since from Gloas on a head is announced again when its payload arrives. A
-    /// repeat is forwarded only if both of these hold:
+    /// For each topic, such as `head` or `head_v2`, the first event about that block is forwarded. The event may come from any beacon node,
+    /// because the one whose head was chosen may not support the topic.
     ///
-    /// - Its data has changed.
-    /// - It comes from the endpoint that supplied the head or the previous event.
+    /// From Gloas on, a head is announced again when its payload arrives. So if `may_update` is true, a later event on the same topic is
+    /// forwarded too, if both of these hold:
+    ///
+    /// - Its data differs from the last event forwarded on that topic.
+    /// - It comes from the beacon node that sent that last event, or from the one whose head was chosen.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -122,8 +129,10 @@ impl Client {
         }
     }
 
-    /// Subscribes to future head events with these topics. Endpoints may disagree on the head, so the stream has events only for the blocks
-    /// that this node adopts by calling `follow_head`. A slow reader loses the oldest events.
+    /// Subscribes to future head events on `topics`, such as `head` and `head_v2`.
+    ///
+    /// Beacon nodes may disagree on the head. So the stream has an event for a block only once this node has chosen that block as its chain
+    /// head, with `follow_head`. A slow reader loses the oldest events.
     pub(crate) fn followed_heads(&self, topics: Vec<String>) -> BoxStream<'static, EventItem> {
         let events = self.inner.heads.lock().listeners.subscribe();
         let next = |(mut events, topics): (broadcast::Receiver<(String, String)>, Vec<String>)| async move {

@@ -1,5 +1,7 @@
-//! Probes individual endpoints for Gloas readiness. No duty waits for these requests, so they are cancelled at their timeout, and do not
-//! affect an endpoint's health. Positions are indices into [`Client::endpoints`].
+//! Probes individual beacon nodes for Gloas readiness. Each method selects a beacon node by `position`, an index into
+//! [`Client::endpoints`].
+//!
+//! No duty waits for these requests. So they are cancelled at their timeout, and do not affect a beacon node's health.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -58,7 +60,8 @@ impl Client {
         timeout(TIMEOUT, request).await.unwrap_or(Err(Problem::TimedOut(TIMEOUT)))
     }
 
-    /// Returns the Gloas routes that were missing on this endpoint when they were last requested.
+    /// Returns the Gloas API routes that a beacon node was last seen to lack, because it responded with status 404, 405 or 501. `position`
+    /// is the beacon node's index in `Client::endpoints`.
     pub fn missing_gloas_routes(&self, position: usize) -> BTreeSet<&'static str> {
         self.inner.endpoints[position].gloas_routes.missing()
     }
@@ -68,11 +71,11 @@ impl Client {
         self.inner.endpoints[position].gloas_routes.has_accepted(PREFERENCES)
     }
 
-    /// Probes which Gloas routes the endpoint supports, and updates [`Client::missing_gloas_routes`]. Returns true if the endpoint is known
-    /// to support the proposer preferences route.
+    /// Returns whether a beacon node is known to support the Gloas route for proposer preferences. `position` is the beacon node's index in
+    /// the configured list.
     ///
-    /// Posts an empty list to that route, and to each route previously found missing. No beacon node builds or publishes anything for an
-    /// empty list.
+    /// Probes the route by posting an empty list, for which no beacon node builds or publishes anything. Also probes each Gloas route that
+    /// earlier requests found missing, to keep [`Client::missing_gloas_routes`] up to date.
     ///
     /// # Errors
     /// The endpoint fails, or returns an unusable response.

@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use crate::error::Problem;
 
-/// A beacon node's health, as shown by recent requests. It decides the query order within `Ranking::preferred` and within
-/// `Ranking::reserve`, but does not itself move an endpoint between those lists.
+/// A beacon node's health, as shown by recent requests.
+///
+/// The client's owner sorts the beacon nodes into two tiers, preferred and last resort, with `Client::rank`. Within a tier, healthy beacon
+/// nodes are queried first. `Health` never moves a beacon node to the other tier.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     /// Why the endpoint's last request failed, if the endpoint was at fault.
@@ -54,10 +56,11 @@ impl Health {
         self.last_response_at.is_some_and(|at| at > moment)
     }
 
-    /// Records that a request has exceeded `timeout` and is still running.
+    /// Records that a request is overdue: it has taken longer than `timeout`, but has not been cancelled. The endpoint now counts as
+    /// failing, unless it has responded to another request since `started`.
     ///
-    /// A request that ends in a timeout counts as a possible beacon node restart, after which this node resends all its subnet
-    /// subscriptions. A request that is still running does not count, because a beacon node that is only slow still has its subscriptions.
+    /// A request that is finally cancelled suggests that the beacon node has restarted, which makes this node resend all its subnet
+    /// subscriptions. An overdue request has no such effect, because a beacon node that is only slow still has its subscriptions.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
         if !self.has_responded_since(started) {
@@ -111,7 +114,7 @@ impl Health {
 /// Tracks the warnings that have been logged about an endpoint, so that they are not repeated.
 #[derive(Debug, Default)]
 pub(crate) struct Warnings {
-    /// The endpoint states that the client has already warned about.
+    /// The states of this beacon node, such as syncing or failing, for which a warning has already been logged.
     pub(crate) states: BTreeSet<State>,
     /// Whether the code that monitors the endpoints has logged this one as unhealthy. While set, the endpoint's failures cause no further
     /// warnings.

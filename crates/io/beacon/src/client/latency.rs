@@ -9,8 +9,10 @@ const SAMPLES: usize = 40;
 /// An endpoint's most recent response times, by kind of request.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
-    /// The latency samples for each kind of request. If another endpoint was asked later but succeeded first, this endpoint's true latency
-    /// is unknown. The faster endpoint's latency is then recorded in its place, as a lower bound.
+    /// All recent latency samples of the endpoint, for each kind of request, newest first.
+    ///
+    /// Some samples are only lower bounds. A slow request is also sent to a second endpoint. If the second endpoint succeeds first, its
+    /// latency is recorded for both endpoints.
     raced: BTreeMap<&'static str, VecDeque<Duration>>,
 }
 

@@ -1,4 +1,5 @@
-//! Metrics of requests to beacon nodes, under the names that operators' dashboards use.
+//! Metrics of requests to beacon nodes. They have the same names as in Charon, Obol's distributed validator client, so that one Grafana
+//! dashboard works for both.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;

@@ -37,8 +37,10 @@ impl Client {
         self.specs_of(&self.inner.endpoints[..in_use], |_| false).await
     }
 
-    /// Like [`Client::specs`], but also queries the spare endpoints, which are normally unused while the others are healthy. Once
-    /// `is_enough` accepts the configurations received so far, waits only briefly for the rest.
+    /// Fetches the chain configuration of every beacon node, including idle spares, and returns the results in the configured order.
+    ///
+    /// `is_enough` is called with the configurations received so far. Once it returns true, the remaining beacon nodes get only a short
+    /// time to respond, and otherwise count as timed out.
     pub async fn specs_until(
         &self,
         is_enough: impl Fn(&[Option<&Spec>]) -> bool,
@@ -101,8 +103,8 @@ impl Client {
 }
 
 impl Endpoint {
-    /// Checks that the endpoint is on the cluster's chain. Skips the check if it has passed since the endpoint was last unreachable or on a
-    /// different chain.
+    /// Checks that the beacon node is on the cluster's chain. A successful check is cached until `forget_network` is called, for example
+    /// because the beacon node has become unreachable.
     pub(crate) async fn verify(&self, inner: &Inner) -> Result<(), Problem> {
         if self.verified.load(Ordering::Acquire) {
             return Ok(());
@@ -153,7 +155,8 @@ impl Inner {
         self.config.chain.is_some() || self.followed.read().is_some()
     }
 
-    /// Rejects an endpoint's configuration if it differs from what is known about the cluster's chain.
+    /// Checks that the configuration that a beacon node has `reported` describes the cluster's chain. The constants and past forks must
+    /// match both the configured chain and the configuration now in use, where those are known. Future forks may differ.
     pub(super) fn admit_spec(&self, reported: &Spec) -> Result<(), Problem> {
         let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(reported));
         let followed = self.followed.read();

@@ -22,7 +22,8 @@ use crate::error::Error;
 
 pub(super) const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
 
-/// The size limit for a response that lists one of the chain's queues (about 300,000 deposits). `QUEUE_TIMEOUT` is its time limit.
+/// The size limit for a response that lists one of the chain's queues, such as the pending deposits. The limit leaves room for about
+/// 300,000 deposits.
 pub(super) const QUEUE_BYTES: usize = 128 << 20;
 pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -52,14 +53,14 @@ impl Client {
         }
     }
 
-    /// Fetches the block with this root or slot, and returns the parts that show how its proposer is paid: the execution payload or the
-    /// bid.
+    /// Fetches the block with this root or slot from the best-ranked beacon node, and returns the part that pays the proposer. That part is
+    /// the execution payload or, from Gloas on, the builder's bid.
     ///
-    /// `None` means only that the queried beacon node has no such block. [`Client::payment_at`] also checks whether the slot is really
-    /// empty.
+    /// Returns `None` if that beacon node has no such block, which may be because it is behind. To confirm that a slot is empty, use
+    /// [`Client::payment_at`].
     ///
     /// # Errors
-    /// Fails if the request to the healthiest endpoint fails.
+    /// The request fails. No other beacon node is tried.
     pub async fn payment_if_shown(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),

@@ -16,13 +16,14 @@ use crate::error::{EndpointFailure, Error, Problem};
 /// Whether an endpoint's rejection of a submission counts against its health, is only logged, or is ignored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rejection {
-    /// The rejection counts against the endpoint's health. Used for submissions that every beacon node should accept, such as fee
-    /// recipients.
+    /// Treat a rejected request as a sign that the beacon node is unhealthy. Used for requests that every beacon node should accept, such
+    /// as setting fee recipients.
     Fault,
-    /// Even a working beacon node may reject this kind of request. For example, one without builders rejects validator registrations. The
-    /// rejection is logged, but does not mark the beacon node as unhealthy.
+    /// Log a rejected request, but do not mark the beacon node as unhealthy. Used for requests that even a working beacon node may reject.
+    /// For example, a beacon node without builders rejects validator registrations.
     Excused,
-    /// The rejection is ignored, because not every beacon node supports the request. Used for `prepare_beacon_proposer` from Gloas on.
+    /// If a beacon node rejects the request, ignore the error, because not every beacon node supports this request. Used for
+    /// `prepare_beacon_proposer` from Gloas on.
     Expected,
 }
 

@@ -29,8 +29,9 @@ use crate::error::{Error, Problem};
 
 /// The interval for polling whether an endpoint has a block or a payload.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a node that lacks a Gloas payload's blobs waits for the cluster node that has them to publish the payload. After that, it
-/// submits the payload without blobs.
+/// How long this cluster node waits for a peer to publish a Gloas payload, if this node lacks the payload's blobs.
+///
+/// After that, this node submits the payload without blobs. Only a beacon node that built the payload itself can accept it in that form.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
 const IMPORT: Duration = Duration::from_secs(1);
@@ -41,7 +42,7 @@ const VALIDATION_QUERY: &str = "?broadcast_validation=";
 
 pub(super) type PublicationObserver = Arc<dyn Fn(usize, Result<(), &Problem>) + Send + Sync>;
 
-/// Whether an endpoint accepted our request to publish a block or payload, or turned out to have it although the request failed.
+/// The two ways in which publishing a block or payload to a beacon node can succeed.
 enum Delivery {
     /// The endpoint accepted the request, or reported a duplicate.
     Accepted,
@@ -61,18 +62,22 @@ pub(crate) struct RequestedValidation {
 struct Publication {
     published: Published,
     ssz: Call,
-    /// Whether this publication is a blinded block, which the beacon node only hands to an MEV relay.
+    /// Whether this is a blinded block, which the beacon node forwards to an MEV relay for publishing. An empty 202 response then counts as
+    /// success, although the beacon node has not imported the block.
     is_for_relay: bool,
-    /// Whether the request contains all the data that a beacon node needs to broadcast the block or payload. False for a blinded block, and
-    /// for a payload without its blobs. Even a healthy beacon node rejects those if it is not connected to the builder's relay, or does not
-    /// have the blobs.
+    /// Whether the request has all the data that a beacon node needs to broadcast the block or payload.
+    ///
+    /// False for a blinded block, which needs a connection to the builder's relay. Also false for a payload without blobs, which needs a
+    /// beacon node that has the blobs. Even a healthy beacon node may reject these two, so such a rejection is not reported as a fault.
     is_complete: bool,
     /// The request in JSON. It is only encoded if an endpoint needs it, because encoding a block as JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty. No request starts after this time.
     until: Instant,
-    /// Signals full success: cancelled once one of the top-ranked beacon nodes has the block or payload. Those known to lack this node's
-    /// chain head do not count, unless they all lack it.
+    /// Signals full success: cancelled once a beacon node in `Ranking::preferred` has the block or payload.
+    ///
+    /// A beacon node that is known to lack this node's chain head does not count, because it may accept a block that it cannot verify. But
+    /// if all preferred beacon nodes lack the head, any of them counts.
     done: CancellationToken,
     /// Signals partial success: cancelled as soon as any beacon node has accepted the block or payload, or turns out to have it already.
     taken: CancellationToken,
@@ -86,11 +91,11 @@ enum Published {
 }
 
 impl Client {
-    /// Records the broadcast validation level that a validator client requested for this slot's block. If there are several requests for
-    /// the slot, the strictest wins.
+    /// Sets the `broadcast_validation` level for publishing blocks, as a validator client requested for its block in `slot`. A call for the
+    /// same slot can only make the level stricter. A call for a different slot replaces the level.
     ///
-    /// The level also applies to later slots, until the next call replaces it. A validator client states the level only when it submits a
-    /// signed block. The other nodes' signatures may complete a block before then, and that block is published with the last known level.
+    /// A validator client states the level only when it submits its signed block. The other cluster nodes may supply enough signatures
+    /// before that submission arrives. Such a block is published with the level from the most recent call.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
@@ -120,10 +125,11 @@ impl Client {
         self.publish(self.block(block, until)).await
     }
 
-    /// Submits the signed payload of a Gloas block, in the same way as [`Client::submit_block`], once a beacon node has the block.
+    /// Submits the signed execution payload of a Gloas block to all beacon nodes, with the same retries as [`Client::submit_block`]. First
+    /// waits until a beacon node has the block, because it would reject the payload before then.
     ///
-    /// If `payload` does not include its blobs, this first waits briefly for another cluster node, which has the blobs, to publish the
-    /// payload. If the payload does not appear, it is submitted without them.
+    /// If `payload` lacks its blobs, another cluster node has them and should publish the payload. So this waits briefly for the payload to
+    /// reach a beacon node by gossip. If the payload does not arrive, this submits it anyway, in case a beacon node already has the blobs.
     ///
     /// # Errors
     /// Fails if no endpoint accepts or has the payload by `until`.
@@ -160,7 +166,8 @@ impl Client {
         }
     }
 
-    /// Waits briefly for an endpoint to receive the block or payload from the network, and returns whether one did.
+    /// Waits for another cluster node to publish the block or payload. Returns true as soon as any beacon node, other than a last-resort
+    /// one, has received it. Gives up after `FROM_OTHERS`, or at `until` if that is sooner.
     async fn comes_from_others(&self, published: Published, until: Instant) -> bool {
         let end = until.min(Instant::now() + FROM_OTHERS);
         loop {
@@ -222,13 +229,17 @@ impl Client {
         builders.iter().find(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 
-    /// Publishes to one endpoint, retrying until it has the block or the duty is over.
+    /// Publishes to one endpoint, retrying until the endpoint has the block or the duty is over.
     ///
-    /// `is_authoritative` says whether this endpoint is one of those that decide if the publication has succeeded (see
-    /// `authoritative_endpoints`). Retries also stop early in these cases:
+    /// `is_authoritative` says whether this endpoint's success is enough for the whole publication. That is normally the case for a
+    /// preferred endpoint that has this node's chain head.
     ///
-    /// - This endpoint is authoritative, and another authoritative endpoint has the block.
-    /// - This endpoint is not authoritative, is unreachable or is on the wrong chain, and any other endpoint has the block.
+    /// Retries stop early once any authoritative endpoint has the block. In each of these cases, they stop once any endpoint at all has the
+    /// block:
+    ///
+    /// - This endpoint is not authoritative.
+    /// - This endpoint is unreachable.
+    /// - This endpoint is on the wrong chain.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
@@ -295,16 +306,17 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports whether `endpoint` handled a block publication correctly, to the callback set with `observing_publications`. Call this once
-    /// the endpoint has the block.
+    /// Tells the callback set with `observing_publications` whether `endpoint` handled a publication correctly. Call this once the endpoint
+    /// has the block.
     ///
-    /// An accepted request is a success. If the request failed but the block arrived anyway, for example by gossip, the first of these that
-    /// applies is reported:
+    /// If the endpoint accepted the request, this reports success.
     ///
-    /// - the last attempt's error, if a healthy beacon node would not return it;
-    /// - `lasting_problem`, an earlier error that persisted for longer than a block import takes.
+    /// The request may also have failed while the block arrived another way, such as by gossip. The endpoint may just have been busy
+    /// importing a peer's copy, so normally nothing is reported. There are two exceptions, in order of priority:
     ///
-    /// If neither applies, nothing is reported.
+    /// - The last attempt's error is reported if it proves a fault, as status 401 does.
+    /// - `lasting_problem` is reported if it is set. It comes from a retry at least a second after the first attempt, when an import should
+    ///   have been over.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -328,8 +340,11 @@ impl Client {
         }
     }
 
-    /// Makes one attempt to send the block. If there is no response, it sends the same request in parallel on a second connection, because
-    /// a reused one may be dead. Both requests run to completion as tasks, because a beacon node may stop processing a cancelled request.
+    /// Sends the block to one endpoint. On success, the result says whether the endpoint accepted the request, or turned out to have the
+    /// block anyway.
+    ///
+    /// A reused connection may be dead. So if there is no response within the request's timeout, a second copy may be sent in parallel on
+    /// another connection. Each request runs to completion in its own task, because a beacon node may stop processing a cancelled request.
     async fn try_publish(
         &self,
         retried: &RetriedRequest<'_>,
@@ -355,7 +370,11 @@ impl Client {
         retried.send(request(), hedge, |_| true).await
     }
 
-    /// Sends one publication request and interprets the response.
+    /// Publishes a block or payload to one beacon node. If the beacon node rejects the encoding with status 415, tries once more in the
+    /// other encoding, SSZ or JSON.
+    ///
+    /// Returns a `Delivery` if the beacon node accepts the request or reports a duplicate. A failed request also counts as delivered if the
+    /// beacon node turns out to have the block or payload anyway.
     async fn send_block(
         &self,
         endpoint: &Endpoint,
@@ -403,10 +422,11 @@ impl Client {
         refused
     }
 
-    /// Posts a block or a payload. If the endpoint does not support the broadcast validation level that a validator client requested, this
-    /// falls back to the default level.
+    /// Posts a block or a payload. If the endpoint responds with 500 or 501 to a broadcast validation level that a validator client
+    /// requested, posts again with the default level.
     ///
-    /// Nimbus returns 500 for every level except `gossip`. A block that fails validation gets 400, and is never resent with a laxer level.
+    /// Those statuses can mean that the level is unsupported: Nimbus returns 500 for every level except `gossip`. The Beacon API uses 400
+    /// for a block that fails validation, so such a block is never resent with a laxer level.
     async fn post_publication(
         &self,
         limit: Duration,
@@ -505,9 +525,11 @@ impl Publication {
         }
     }
 
-    /// Whether `problem` is the beacon node's fault if it persists for longer than a block import takes. The caller checks the duration.
+    /// Whether `problem` would point to a faulty beacon node if it lasted. A brief error proves nothing, because the beacon node may be
+    /// busy importing the same block from another cluster node. The caller checks the duration.
     ///
-    /// A brief error proves nothing, because the beacon node may be busy importing the same block from another cluster node.
+    /// True for a broken connection, and for an error response whose text does not suggest such an import. Always false for a blinded block
+    /// or a payload without blobs, which even a healthy beacon node may reject.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

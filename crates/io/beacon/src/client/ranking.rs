@@ -11,7 +11,8 @@ use super::health::State;
 /// The order of preference among the endpoints, best first. Each is identified by its position in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranking {
-    /// The endpoints that are queried first, before any of the last-resort ones in `reserve`.
+    /// The endpoints to query first, best first. The caller of `Client::rank` chooses them, normally the beacon nodes in the best
+    /// condition. Initially they are all configured endpoints except the spares.
     pub preferred: Vec<usize>,
     /// The last-resort endpoints. They are queried only if all preferred endpoints fail or time out. A response that says that the
     /// requested data was not found does not count as a failure, so it does not trigger this fallback.
@@ -155,11 +156,13 @@ impl Client {
         if current.is_empty() { behind } else { current }
     }
 
-    /// Updates the gauge that shows whether a fallback is used instead of the first configured endpoint. It is 1 if there are several
-    /// endpoints and the first is unhealthy or is not ranked as preferred. Otherwise it is 0.
+    /// Updates the gauge `app_eth2_using_fallback`, which is 1 while other endpoints are used instead of the first configured one. With a
+    /// single endpoint, the gauge is always 0.
     ///
-    /// If the application monitors and ranks the endpoints itself (see `set_watched`), only the ranking counts. A single failed request
-    /// then does not trigger alerts on the gauge.
+    /// The gauge is 1 if the first endpoint is not in `Ranking::preferred`.
+    ///
+    /// The gauge is also 1 if the first endpoint is unhealthy, but only until `set_watched` is called. After that call, a health monitor
+    /// keeps the ranking up to date, and a single failed request should not trigger alerts.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

@@ -15,8 +15,7 @@ use crate::error::Problem;
 /// sooner, and the delay avoids a duplicate warning.
 const REPORTED_WITHIN_SLOTS: u32 = 3;
 
-/// For how many slots `Client::problem_at` still returns an endpoint's last error. Callers use that error to explain why the endpoint is
-/// unhealthy.
+/// For how many slots after an endpoint's last error `Client::problem_at` still returns that error, even if the endpoint has recovered.
 const RECENT_SLOTS: u32 = 4;
 
 impl Client {
@@ -37,14 +36,17 @@ impl Client {
         self.inner.endpoints[position].warnings.lock().is_unwell = is_unwell;
     }
 
-    /// Whether every endpoint in use is currently marked as unhealthy. The caller sets and clears that mark with `set_unwell` when it logs
-    /// an endpoint's health.
+    /// Whether all endpoints, except idle spares, have been marked as unhealthy with `set_unwell`. This reflects only those marks, which
+    /// the node's health monitor sets, and not the results of recent requests.
     pub fn are_all_unwell(&self) -> bool {
         let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
         in_use.all(|endpoint| endpoint.warnings.lock().is_unwell)
     }
 
-    /// Returns the endpoint's problem from the last few slots, if any.
+    /// Returns what is wrong with the endpoint at index `position` in the configured list, if anything.
+    ///
+    /// If the endpoint is behind the chain, for example because it is syncing, this returns that problem. Otherwise it returns the
+    /// endpoint's latest error from the last `RECENT_SLOTS` slots.
     pub fn problem_at(&self, position: usize) -> Option<Problem> {
         let age_max = RECENT_SLOTS * self.slot_duration();
         self.inner.endpoints[position].health.lock().problem(Instant::now(), age_max)

@@ -7,7 +7,8 @@ use super::call::{ApiResponse, Call, Limits};
 use super::observation::HEAD_STATE;
 use crate::error::Problem;
 
-/// The size of the test request: ten blobs. It exceeds the common 1 MiB proxy limit, but occupies a slow uplink only briefly.
+/// The size of the request that tests whether a beacon node accepts large bodies, which equals ten blobs. A proxy in front of a beacon node
+/// often allows only 1 MiB. This size exceeds that limit, but occupies a slow uplink only briefly.
 const TEST_BYTES: usize = 10 * (128 << 10);
 
 /// The timeout for the padded request that tests whether a beacon node accepts large request bodies.

@@ -57,7 +57,8 @@ impl Client {
         }
     }
 
-    /// Whether the slot is proven empty: the next block is verified, and its parent precedes the slot.
+    /// Whether the chain proves that `slot` has no block. The proof is the first block after `slot`, whose parent must be from before
+    /// `slot`. That first block must not be optimistic.
     async fn is_skipped(&self, slot: Slot) -> Result<bool, Error> {
         let head = self.head().await?;
         for later in (slot.0.saturating_add(1)..=head.slot.0).take(SEARCHED_SLOTS).map(Slot) {

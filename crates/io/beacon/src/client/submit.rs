@@ -1,11 +1,14 @@
-//! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
-//! separately to each item of a list.
+//! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough. In a list, each item needs
+//! only one success.
 //!
-//! If a submission depends on the chain head, that success must normally come from an *authoritative* endpoint: one that has the head and
-//! is not a last resort (`Client::authoritative_endpoints`). If those all fail, the submission fails, so that the caller retries it.
+//! For a submission that depends on the chain head, not all successes are equal. A beacon node that lacks the head may accept a message
+//! without being able to verify it. So the endpoints that have the head and are not a last resort are called *authoritative*. The result is
+//! decided as follows:
 //!
-//! A retry is unlikely to help if every authoritative endpoint is unreachable, or if one of them rejected the content. In those two cases,
-//! a success at any other endpoint is enough.
+//! - If an authoritative endpoint succeeds, the submission succeeds.
+//! - If all authoritative endpoints are unreachable, or all fail and one rejected the content, a retry would probably fail too. A success
+//!   at any other endpoint is then the best possible outcome, so it counts.
+//! - Otherwise the submission fails, so that the caller retries it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,12 +43,14 @@ impl Client {
         self.submit_each(request, authoritative, submit).await
     }
 
-    /// Runs `submit` for all endpoints in parallel. `authoritative` lists the positions of the endpoints that decide the result: this
-    /// returns `Ok` as soon as one of them succeeds.
+    /// Runs `submit` for all endpoints in parallel, and returns `Ok` as soon as an authoritative endpoint succeeds. `authoritative` has the
+    /// positions of the endpoints whose success can be relied on, such as those that have this node's chain head.
     ///
-    /// If they all fail, this normally fails even if another endpoint succeeded, so that the caller retries. But a retry would probably
-    /// fail again if they are all unreachable, or if one of them rejected the content. In those two cases, this settles for a success at
-    /// any other endpoint.
+    /// A success at another endpoint normally does not count, so that the caller retries the authoritative ones. It counts only if all
+    /// authoritative endpoints have failed, and a retry would probably fail too. That means one of these cases:
+    ///
+    /// - At least one of them rejected the content.
+    /// - Each of them is unreachable, has a bad certificate, or is on another chain. A timeout does not qualify.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,
@@ -178,9 +183,14 @@ impl Client {
     }
 }
 
-/// Combines the endpoints' failures after a list, such as a list of attestations, was submitted. Only endpoints that reported errors for
-/// individual items count, and an item is rejected only if all of them rejected it. If there is no such endpoint, the whole submission
-/// fails.
+/// Works out which items of a submitted list, such as attestations, were rejected, given each endpoint's error.
+///
+/// A 4xx response that lists errors for individual items means that the endpoint has accepted the other items. So an item is rejected only
+/// if every such response lists it. An "already known" error counts as acceptance. A list in a 5xx response is ignored, because it names
+/// items that could not be broadcast.
+///
+/// # Errors
+/// `Error::Rejected` if some items were rejected, or `Error::Failed` if no 4xx response listed errors for individual items.
 fn combine_failures(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
     let validated: Vec<&Vec<IndexedFailure>> =
         failures.iter().filter_map(|failure| refused_items(&failure.problem)).collect();

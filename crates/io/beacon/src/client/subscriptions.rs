@@ -30,7 +30,7 @@ pub enum Subscription {
         /// Whether the validator is an aggregator, so the beacon node must also collect the committee's attestations.
         is_aggregator: bool,
     },
-    /// A subscription for a validator's sync committee membership.
+    /// Asks the beacon node to join the gossip subnets that a validator needs as a member of the sync committee.
     SyncMember {
         /// The first epoch after the committee's period.
         until_epoch: Epoch,
@@ -80,7 +80,8 @@ impl Client {
         Ok(())
     }
 
-    /// Returns how many times the endpoint at this position has recovered from a failure in which it may have lost its subscriptions.
+    /// Returns how many times a beacon node has responded again after a failure that suggests a restart. A restarted beacon node has lost
+    /// its subnet subscriptions. `position` is the beacon node's index in the configured order.
     pub fn recoveries_at(&self, position: usize) -> u64 {
         self.inner.endpoints[position].recoveries()
     }

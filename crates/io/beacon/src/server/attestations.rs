@@ -79,7 +79,8 @@ pub(crate) async fn submit_aggregates<B: Backend>(
 }
 
 impl<B> App<B> {
-    /// Returns the fork of `slot`. Fails with status 400 if this release of Phalanx does not support that fork's aggregates.
+    /// Returns the fork of `slot`, for a request that involves attestations or aggregates. Their format depends on the fork. Fails with
+    /// status 400 if this release of Phalanx does not support that format.
     fn fork_of(&self, slot: Slot) -> Result<Fork, ApiError> {
         let refuse = |error: &dyn std::fmt::Display| {
             ApiError::new(400, "unsupported_fork", format!("slot {slot}: {error}"))

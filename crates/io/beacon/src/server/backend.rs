@@ -139,12 +139,14 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// Fails if the exit is not for one of the cluster's validators, or is not signed with this node's share.
     fn submit_exit(&self, exit: SignedVoluntaryExit) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// Returns the execution payload of the block that the cluster agreed on, if a beacon node built it rather than an external builder
-    /// (Gloas). If that was another cluster node's beacon node, waits for the payload to arrive.
+    /// Returns the execution payload of the Gloas block that the cluster agreed on.
+    ///
+    /// This works only if one of the cluster's own beacon nodes built the payload. If the payload was built at another cluster node, this
+    /// waits for that node to send it.
     ///
     /// # Errors
-    /// Fails if the cluster did not agree on this block, its payload comes from a builder, or the payload does not arrive by the duty's
-    /// deadline.
+    /// Fails if the cluster did not agree on this block, its payload comes from an external builder, or the payload does not arrive by the
+    /// duty's deadline.
     fn payload(
         &self,
         _slot: Slot,
@@ -205,8 +207,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn note_client_settings(&self, _settings: ClientSettings) {}
 }
 
-/// The fee recipients or builder registrations that a validator client has sent, which show how it is configured. From Gloas on, the client
-/// signs the same fee recipients and gas limits in its proposer preferences.
+/// The fee recipients or builder registrations that a validator client has sent, which show how the client is configured.
+///
+/// They also predict what the client will sign from Gloas on, because its proposer preferences use the same configured fee recipients and
+/// gas limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientSettings {
     /// The client's fee recipients, or `None` if the request cannot be decoded.

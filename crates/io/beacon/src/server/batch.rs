@@ -28,7 +28,8 @@ pub(crate) struct Kind<T> {
 
 /// How to decode a list's items from SSZ.
 pub(crate) struct Ssz<T> {
-    /// Returns an item's size in bytes, or `None` for variable-size items.
+    /// A function that returns the SSZ size of one list element, such as an attestation, in bytes. It returns `None` if the elements vary
+    /// in size.
     pub(crate) item_size: fn(Preset) -> Option<usize>,
     pub(crate) from_ssz: fn(Preset, &[u8]) -> Result<T, DecodeError>,
 }
@@ -168,7 +169,8 @@ pub(crate) fn plain_json<T: DeserializeOwned>(_: Preset, json: &[u8]) -> Result<
     Ok(serde_json::from_slice(json)?)
 }
 
-/// Returns the SSZ decoder for items that do not depend on the preset.
+/// Returns the SSZ decoder for a submitted list of `T`, where `T` has the same encoding in every preset. The result is always `Some`, to
+/// fit a field in which `None` means that the list can only be JSON.
 pub(crate) const fn plain_ssz<T: eth::Container>() -> Option<Ssz<T>> {
     Some(Ssz { item_size: |_| T::ssz_size(), from_ssz: |_, ssz| T::from_ssz(ssz) })
 }

@@ -49,11 +49,12 @@ pub(crate) async fn produce<B: Backend>(
 /// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: from Gloas on, serves the block that the cluster has
 /// agreed on.
 ///
-/// With `include_payload`, the response waits up to `PAYLOAD_TIMEOUT` for the payload to arrive from the cluster node that built it.
-/// Without, the validator client requests the payload separately.
+/// If `include_payload` is true, the response waits up to `PAYLOAD_TIMEOUT` for the payload to arrive from the cluster node that built it.
+/// If it is false, the validator client requests the payload separately.
 ///
-/// A POST body lists builders, each with an authorisation to request its bids. The validator client signs these with only a key share, so
-/// they are passed on as this node's partial signatures. The rest of the body is ignored.
+/// A POST body lists builders, each with a signed authorisation to request that builder's bids. The validator client has only a key share,
+/// so its signatures are partial. The authorisations go to the backend, to be combined with those of the other cluster nodes. The rest of
+/// the body is ignored.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,

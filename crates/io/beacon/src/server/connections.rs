@@ -101,7 +101,7 @@ impl Connection {
         self.idle_since().is_some()
     }
 
-    /// Returns when the connection is to be closed in favour of a new one.
+    /// Waits until the server decides to close this connection to make room for a new one.
     pub(crate) async fn evicted(&self) {
         self.evicted.cancelled().await;
     }

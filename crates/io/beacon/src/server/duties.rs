@@ -49,7 +49,8 @@ pub(crate) async fn payload_committee<B: Backend>(
     app.duties_of(&headers, body, "ptc_duties", "v1/validator/duties/ptc", &epoch).await
 }
 
-/// `GET /eth/v1/validator/duties/proposer/{epoch}`
+/// `GET /eth/v1/validator/duties/proposer/{epoch}`: returns the beacon node's proposer duties. The public keys of the cluster's validators
+/// are replaced by those of this node's key shares.
 pub(crate) async fn proposer<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,

@@ -1,6 +1,7 @@
-//! The event stream for validator clients. With one beacon node, it relays that beacon node's stream. With several, this node selects one
-//! of their chain heads and relays head events only for that block. All other events come from the best beacon node. A failover is
-//! invisible to the validator client.
+//! The event stream for validator clients. With one beacon node, this relays that beacon node's stream.
+//!
+//! Several beacon nodes may disagree on the chain head. So a head event is relayed only once this node has chosen that event's block as its
+//! current head. All other events come from the best-ranked beacon node. A failover is invisible to the validator client.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -66,8 +67,11 @@ pub(crate) async fn events<B: Backend>(
     Ok((headers, Body::from_stream(all.scan((), |(), frame| std::future::ready(frame)))).into_response())
 }
 
-/// Builds the events for a block that peers have but the beacon node is missing, one for each head topic that the client subscribed to. The
-/// block's state root is unknown, but no validator client uses it.
+/// Builds head events for a block that other cluster nodes have, but that this node's beacon node has not announced. The events make the
+/// validator client sign the same head as the rest of the cluster.
+///
+/// Returns one event for each head topic in `topics`. The block's state root is unknown, so it is sent as zero. No validator client uses
+/// that root.
 fn peers_head_frames(head: HeadEvent, fork: Fork, topics: &[String]) -> Vec<Bytes> {
     let mut frames = Vec::new();
     if topics.iter().any(|topic| topic == "head") {
@@ -104,8 +108,11 @@ fn head_v2_frame(head: HeadEvent, fork: Fork) -> Bytes {
     encode_event("head_v2", &event.to_string()).into()
 }
 
-/// Opens the upstream event stream, trying each beacon node at most once. Returns an error only if all of them reject the subscription with
-/// status 400 or 404.
+/// Waits for `events` to connect to a beacon node, trying each beacon node at most once. Returns an error only if all of them reject the
+/// subscription with status 400 or 404.
+///
+/// After any other failure, such as an unreachable beacon node, this returns `Ok` without a connection. The stream keeps trying to connect
+/// while it is read.
 async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> {
     let mut rejection = None;
     for _ in 0..endpoints {

@@ -65,8 +65,10 @@ pub(crate) async fn envelope<B: Backend>(
     Ok(encoding::versioned(encoding, payload.fork(), payload.envelope(), Container::to_ssz))
 }
 
-/// `POST /eth/v1/beacon/execution_payload_envelopes`: a header says whether the body includes blobs. Only the signature is used, because
-/// the cluster has already decided on the payload.
+/// `POST /eth/v1/beacon/execution_payload_envelopes`: accepts the validator client's partial signature on an execution payload envelope.
+///
+/// The body is the whole signed envelope, and an HTTP header says whether blobs are included. The payload itself is discarded, because the
+/// cluster has already decided on it.
 pub(crate) async fn submit<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

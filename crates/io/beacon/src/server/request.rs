@@ -85,7 +85,8 @@ pub(crate) fn fork(headers: &HeaderMap) -> Result<Fork, ApiError> {
     })
 }
 
-/// The fork of a submitted body, for requests where the header is optional.
+/// Returns the fork named in the request's `Eth-Consensus-Version` header, or `None` if the header is absent. Fails if the fork is unknown,
+/// or its attestation format is not supported.
 pub(crate) fn named_fork(headers: &HeaderMap) -> Result<Option<Fork>, ApiError> {
     let Some(value) = headers.get(CONSENSUS_VERSION) else { return Ok(None) };
     let fork: Fork = value.to_str().unwrap_or_default().parse().map_err(|error| unsupported_fork(&error))?;

@@ -1,5 +1,8 @@
-//! All routes of the validator API, with the handlers of those that this node refuses or ignores. Requests for other paths go to
-//! the proxy, which forwards some of them.
+//! The routing table of the API that this node serves to validator clients. Also has the handlers for routes that this node refuses or
+//! ignores.
+//!
+//! Requests for any other path go to the proxy. The proxy forwards them to a beacon node, except for POST requests that are not on its
+//! allowlist.
 
 use std::sync::Arc;
 
@@ -142,8 +145,8 @@ fn old_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .get("proposer_config", "/proposer_config", no_proposer_config)
 }
 
-/// Adds routes that reject the duty requests and submissions of later forks and unknown endpoint versions. These must not be forwarded,
-/// because that would bypass the cluster.
+/// Adds catch-all routes that reject any duty request or submission that this node has no handler for, such as a new API version for a
+/// future fork. Forwarding such a request to the beacon node would bypass the cluster.
 fn newer_routes<B: Backend>(mut table: Table<B>) -> Table<B> {
     for path in ["/eth/{version}/validator/{*rest}", "/eth/v4/{*rest}"] {
         let unsupported = get(later_fork).post(later_fork);
@@ -201,7 +204,8 @@ async fn old_version(uri: Uri) -> ApiError {
     ApiError::not_found(format!("{:.128} {message}", uri.path()))
 }
 
-/// Rejects a request for a duty of a later fork or endpoint version, which this release does not support.
+/// Responds with 404 to a duty request that this release does not support, such as one for a future fork's duty or to an unknown version of
+/// an endpoint. Forwarding the request to a beacon node would bypass the cluster.
 async fn later_fork(uri: Uri) -> ApiError {
     let message = "is for a duty that this release does not support, and forwarding it would bypass the cluster; if \
                    the chain forks soon, install a newer release";

@@ -77,12 +77,12 @@ impl Shares {
         Err(ApiError::bad_request(message))
     }
 
-    /// Replaces each validator public key at `path` in the JSON with the public key of this node's key share. Keys in `requested` are left
-    /// unchanged, because the validator client asked for those validators by their own public keys.
+    /// Replaces each validator public key at `path` in a beacon node's response with the public key of this node's share. The validator
+    /// keys in `requested` are left unchanged, because the validator client used those keys in its request.
     ///
-    /// The JSON is edited as text, because a parsed tree would take five times the memory. So a key in unusual JSON, such as a duplicate
-    /// field, may be missed, and the client may not recognise its validator. A malicious beacon node gains nothing from this, since it
-    /// could just as well omit that validator.
+    /// The JSON is edited as text, because a parsed tree would take five times the memory. Unusual JSON, such as an object with a duplicate
+    /// field, may thus keep a validator key. That is no security risk: the client may just not recognise the validator, as if the beacon
+    /// node had omitted it.
     pub(crate) fn use_share_keys(
         &self,
         json: &mut Box<RawValue>,

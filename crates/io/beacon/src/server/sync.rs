@@ -25,7 +25,8 @@ const CONTRIBUTIONS: Kind<SignedContributionAndProof> = Kind {
     }),
 };
 
-/// `POST /eth/v1/beacon/pool/sync_committees`. The fork header is optional.
+/// Handles `POST /eth/v1/beacon/pool/sync_committees`, with which a validator client submits its signed sync committee messages. The
+/// `Eth-Consensus-Version` header is optional, but must name a supported fork if present.
 pub(crate) async fn submit_messages<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

@@ -24,7 +24,10 @@ struct ValidatorsRequest {
     statuses: Option<Vec<String>>,
 }
 
-/// `GET /eth/v1/beacon/states/{state}/validators?id=…`
+/// Handles `GET /eth/v1/beacon/states/{state}/validators?id=…`, by fetching the matching validators from the beacon node.
+///
+/// A validator client knows each validator by the public key of this node's key share. Those keys are translated to the validators' real
+/// keys in the request, and back in the response.
 pub(crate) async fn by_query<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(state): Path<String>,
@@ -47,7 +50,10 @@ pub(crate) async fn by_body<B: Backend>(
     app.validators(&state, &ids.unwrap_or_default(), statuses.unwrap_or_default()).await
 }
 
-/// `GET /eth/v1/beacon/states/{state}/validators/{id}`
+/// Handles `GET /eth/v1/beacon/states/{state}/validators/{id}`, by fetching that validator from the beacon node.
+///
+/// `id` is a validator index, a validator's public key, or the public key of this node's key share. For a validator of this cluster, the
+/// response shows the share's key, unless `id` was the validator's own key.
 pub(crate) async fn one<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path((state, id)): Path<(String, String)>,

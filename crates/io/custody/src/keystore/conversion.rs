@@ -28,7 +28,7 @@ use crate::Error;
 /// this subdirectory.
 const DRAFT: &str = ".converting";
 
-/// Re-encrypts all keystores of a directory, and returns their number.
+/// Re-encrypts all keystores in `directory`, and returns how many there are.
 ///
 /// If `new` is given, all keystores are encrypted under that passphrase, and the password files are removed. Otherwise each keystore gets a
 /// password file. `old` is the current passphrase, for keystores without a password file.
@@ -37,9 +37,12 @@ const DRAFT: &str = ".converting";
 /// of steps.
 ///
 /// # Errors
-/// Fails if a keystore cannot be opened or is a symbolic link, or if the disk fails. Also fails if the directory has the layout of a
-/// validator client, or contains the file with the new passphrase. The conversion is atomic: an error never leaves a mix of old and new
-/// keystores in use.
+/// - There are no keystores, a keystore cannot be opened, or the disk fails.
+/// - A keystore is a symbolic link, is in a subdirectory, or has its password somewhere other than a `.txt` file beside it. Validator
+///   clients use such layouts, and the conversion would break them.
+/// - The file with the new passphrase is inside `directory`.
+///
+/// The conversion is atomic: an error never leaves a mix of old and new keystores in use.
 pub fn convert_directory(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -54,7 +57,8 @@ pub fn convert_directory(
     converted
 }
 
-/// Does the work of [`convert_directory`]. The caller must hold the lock on the directory.
+/// Re-encrypts all keystores in `directory`, and returns how many there are. See [`convert_directory`] for the arguments. The caller must
+/// hold the lock on the directory.
 fn convert(
     directory: &Path,
     old: Option<&Passphrase>,
@@ -188,7 +192,8 @@ fn write_draft(
     Ok(())
 }
 
-/// Completes a conversion by copying the keystores from `.converted` over the old files. Safe to repeat after a crash at any point.
+/// Finishes re-encrypting a directory's keystores, by copying the new files from the `.converted` subdirectory over the old files. Safe to
+/// repeat after a crash at any point.
 fn install_converted(directory: &Path) -> Result<(), Error> {
     // Use the draft directory as scratch space: no keystore is ever loaded from it. It may still hold files from a crash.
     let scratch = directory.join(DRAFT);

@@ -98,7 +98,7 @@ impl Kdf {
         Ok(key)
     }
 
-    /// The parameters that decide how costly a derivation is: the rounds of PBKDF2, and n, r and p of scrypt.
+    /// Returns the parameters that decide how costly the key derivation is: `[rounds, 0, 0, 0]` for PBKDF2, and `[0, n, r, p]` for scrypt.
     pub(super) fn cost(&self) -> [u64; 4] {
         match self {
             Kdf::Pbkdf2 { params, .. } => [params.c.into(), 0, 0, 0],

@@ -10,7 +10,8 @@ use super::KeystoreFault;
 use super::derivation::{Kdf, Key, normalized};
 use super::passphrase::Passphrase;
 
-/// A hash of a derivation's parameters and password. It would allow cheap guesses of the password, so it must never reach a file.
+/// The cache key for a keystore's derived decryption key: a hash of the KDF parameters and the password. The hash would allow cheap guesses
+/// of the password, so it must never reach a file.
 pub(super) type DerivationId = [u8; 32];
 
 /// The result of deriving a keystore's decryption key from its password. The cell is empty until the derivation has finished.

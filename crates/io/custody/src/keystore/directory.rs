@@ -74,11 +74,11 @@ impl KeystoreDirectory {
         }
     }
 
-    /// Loads the keystores' decryption keys from a key cache, and returns their number. This costs about one key derivation. A missing,
-    /// damaged or outdated cache yields no keys.
+    /// Loads the keystores' decryption keys from the cache file at `path`, and returns how many keys it loaded. This takes about as long as
+    /// one key derivation. A missing, damaged or outdated cache yields no keys.
     ///
-    /// Call this before [`retain`](Self::retain) drops any keystores. The cache's own key is derived from the salts and passwords of all
-    /// keystores that it lists.
+    /// Call this before [`retain`](Self::retain) drops any keystores. Decrypting the cache takes the salt and password of every keystore
+    /// that the cache lists, so one dropped keystore can make the whole cache unreadable.
     pub fn load_key_cache(&self, path: &Path) -> usize {
         *self.cached.get_or_init(|| self.key_cache().load(path).unwrap_or(0))
     }
@@ -224,7 +224,8 @@ impl KeystoreDirectory {
         wanted.min(threads_that_fit).max(1)
     }
 
-    /// Decrypts one keystore with its own password, or else with the passphrase.
+    /// Decrypts one keystore with its password file, or with the directory's shared passphrase. The passphrase is needed if the keystore
+    /// has no password file, or if that password does not work.
     fn decrypt(&self, found: &FoundKeystore) -> Result<LoadedKeystore, Error> {
         let Some(own_password) = &found.password else { return self.try_passphrase(found) };
         // The password file may be stale, because the keystore may have been re-encrypted with the passphrase. So try the passphrase
@@ -295,11 +296,13 @@ pub fn load_directory_with(
     KeystoreDirectory::read_strictly(directory, passphrase)?.decrypt_all(|| {})
 }
 
-/// Works like [`load_directory_with`], but returns only the wanted keys. Ignores unusable files. Does not decrypt a keystore that declares
-/// an unwanted public key.
+/// Decrypts the keystores in `directory`, and returns those whose public key satisfies `is_wanted`. `passphrase` is for keystores that have
+/// no password of their own.
+///
+/// Files that cannot be read or parsed as a keystore are ignored. A keystore that declares an unwanted public key is not decrypted.
 ///
 /// # Errors
-/// The directory cannot be read, or a keystore that may hold a wanted key does not open.
+/// The directory cannot be read, or a keystore that may hold a wanted key cannot be decrypted.
 pub fn load_wanted(
     directory: &Path,
     passphrase: Option<&Passphrase>,
@@ -313,7 +316,8 @@ pub fn load_wanted(
     Ok(loaded)
 }
 
-/// Refines a `WrongPassword` fault if the password is empty, or begins or ends with whitespace.
+/// Replaces a `WrongPassword` fault with a more specific one: `NoPassword` if the password is empty, or `WrongPasswordWithSpace` if it
+/// begins or ends with whitespace. In all other cases, returns `fault` unchanged.
 fn explain_wrong_password(fault: KeystoreFault, password: &str) -> KeystoreFault {
     if !matches!(fault, KeystoreFault::WrongPassword) {
         return fault;

@@ -1,8 +1,12 @@
-//! The key cache: a file that lets one key derivation open many keystores that each have their own salt.
+//! The key cache: an encrypted file that lets a node open many keystores without running the slow key derivation function (KDF) for each
+//! one.
 //!
-//! The file holds the keystores' decryption keys, but no key shares. Its own key is derived from the salts and passwords of all keystores
-//! that it lists, once at each of their costs. So testing a guessed password against the file is never cheaper than against a keystore. The
-//! salts are not in the file, so it is useless as soon as one of those keystores is deleted or re-encrypted.
+//! The file holds the keystores' decryption keys, but no key shares. To get the key to the file itself, the salts and passwords of all
+//! listed keystores are hashed together. The hash then goes through the KDF once for each distinct cost setting among those keystores. So
+//! 1,000 keystores with the same setting need one KDF run, and testing a guessed password against the file is never cheaper than against a
+//! keystore.
+//!
+//! The salts are not in the file. So the file is useless as soon as one listed keystore is deleted or re-encrypted.
 //!
 //! The file's fields, in order:
 //!
@@ -91,9 +95,13 @@ impl<'a> KeyCache<'a> {
         Some(count)
     }
 
-    /// Writes the keys derived from the keystores' passwords to the cache file, so that the next startup can skip most of the slow key
-    /// derivations. `loaded` is the number of keys that were read from that file. If the number is unchanged, the file is left alone.
-    /// Otherwise, if a cache would save no derivations, the file is deleted instead.
+    /// Writes the keystores' known decryption keys to the cache file, so that the next startup can skip most of the slow key derivations.
+    ///
+    /// `loaded` is the number of keys that were read from the file. If the number of keys is still the same, the file is assumed to be up
+    /// to date.
+    ///
+    /// The file is itself encrypted, and takes at least one derivation to open. If the cache would save no derivations, as with a single
+    /// keystore, the file is deleted instead of written.
     ///
     /// The file is neither synced nor replaced atomically, because a damaged cache only slows down one startup.
     pub(super) fn save(&self, path: &Path, loaded: usize) -> Result<(), Error> {

@@ -222,9 +222,11 @@ fn password_of(
     directories.find_map(|directory| password_in_sibling(directory, &beside, key)).map(OwnPassword::File)
 }
 
-/// Looks for a keystore's password file in the siblings of `directory`, such as `secrets`. `directory` is an ancestor of the keystore.
+/// Looks for a keystore's password file in the directories next to `directory`, which may be any ancestor of the keystore. `txt_path` is
+/// the keystore's path with the extension `.txt`, and `key` is the keystore's public key.
 ///
-/// `txt_path` is the keystore's own path with the extension `.txt`.
+/// For `directory` `keys` and the keystore `keys/a.json`, returns the first of these files that exists: `secrets/<key>`, `passwords/a.txt`,
+/// `secrets/a.txt`, `keys-passwords/a.txt`.
 fn password_in_sibling(directory: &Path, txt_path: &Path, key: Option<PublicKeyBytes>) -> Option<PathBuf> {
     // A path such as `.` or `..` has no last name to strip, so its parent is reached by appending `..`.
     let parent = match (directory.file_name(), directory.parent()) {

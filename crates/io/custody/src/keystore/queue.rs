@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 pub struct UrgentValidators(Arc<Mutex<VecDeque<GroupKey>>>);
 
 impl UrgentValidators {
-    /// The maximum number of validators that can be listed for priority keystore decryption. The node refreshes the list as keystores are
-    /// decrypted.
+    /// The maximum number of validators in an `UrgentValidators` list. The keystores of these validators are decrypted first at startup,
+    /// because their key shares are needed soonest. The node refills the list as decryption proceeds.
     pub const MOST: usize = 64;
 
     /// Sets the validators whose keystores are decrypted first, replacing the previous ones. Only the first [`MOST`](Self::MOST) are kept,

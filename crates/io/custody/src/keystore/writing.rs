@@ -74,12 +74,14 @@ pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Prot
     write_directory_unless_stopped(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
 }
 
-/// Works like [`write_directory`], but stops early if `is_stopped` is set. Returns false in that case, and leaves the directory incomplete.
+/// Encrypts each secret into a keystore file in `directory`, and syncs the files to disk. Each keystore gets a new password file, unless
+/// `passphrase` is given to encrypt them all. No file is ever overwritten.
 ///
-/// With a `passphrase`, no password files are written.
+/// Returns true when all keystores are written. If `is_stopped` is set before then, returns false and leaves the directory incomplete.
 ///
 /// # Errors
-/// As [`write_directory`], or the passphrase is empty.
+/// A file already exists or cannot be written, the passphrase is empty, or the system's random number generator fails. The caller must
+/// remove any files that were written before the error.
 pub fn write_directory_unless_stopped(
     directory: &Path,
     secrets: &[SecretKey],

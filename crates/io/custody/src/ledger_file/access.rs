@@ -47,8 +47,8 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Checks that the file is a Phalanx slashing protection database. Also checks its write-ahead log for damage that SQLite would not report.
-/// Returns whether the log contains any written pages.
+/// Checks that the file is a Phalanx slashing protection database, and that its write-ahead log has no damage that SQLite would silently
+/// ignore. Returns true if the log has any frames, in which case the main file alone may lack the latest commits.
 pub(super) fn examine(path: &Path) -> Result<bool, Error> {
     let mut header = Vec::new();
     let file = File::open(path).map_err(|error| Error::io(path, "open", error))?;

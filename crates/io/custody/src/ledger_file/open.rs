@@ -217,8 +217,10 @@ impl Header {
 }
 
 impl SqliteStore {
-    /// Checks that this slashing protection database belongs to the network and cluster in `owner`. Returns the cluster's validators that
-    /// are not in the database yet.
+    /// Returns the validators of `owner` that this slashing protection database does not have yet.
+    ///
+    /// Fails if the database cannot be used for `owner`: it is for another network, it has only another cluster's validators, or it stores
+    /// an expiry for the key shares of another cluster lock.
     fn new_validators_of(&self, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
         let found = self.genesis_validators_root;
         let expected = owner.genesis_validators_root;
@@ -255,7 +257,11 @@ impl SqliteStore {
         self.prepare_for_commits(owner.lock_hash, contents)
     }
 
-    /// Prepares a checked ledger for commits. Stores `lock_hash`, the hash of the cluster lock, and marks the file as in use.
+    /// Makes a newly opened slashing DB ready for writing. Call this only after the file has passed all checks. `contents` holds the
+    /// records that were read from the file, and is kept for `Store::load`.
+    ///
+    /// Stores `lock_hash`, the hash of the cluster lock. Also sets the file's `in_use` flag, which a clean close resets. After a crash, the
+    /// flag shows that the file must have a write-ahead log.
     fn prepare_for_commits(&mut self, lock_hash: Root, mut contents: Contents) -> Result<(), Error> {
         // The checkpoint below empties the write-ahead log. If the ledger has its "in use" mark, an empty log looks like data loss. So
         // first remove the mark.
@@ -298,8 +304,8 @@ impl SqliteStore {
         })
     }
 
-    /// Records which cluster the slashing protection database belongs to. Stores the cluster lock's hash, and inserts the lock's validators
-    /// that are not in the database yet (`self.added`).
+    /// Records which cluster the slashing protection database belongs to. Stores the cluster lock's hash, and inserts the validators in
+    /// `self.added`. That field lists the lock's validators that were missing when the database was opened.
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
         let root = self.genesis_validators_root;
         let old_lock_hash = self.lock_hash;

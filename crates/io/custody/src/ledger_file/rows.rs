@@ -21,8 +21,8 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    /// Returns this row of the `validators` table as input for the slashing protection database's checksum, which covers every row. It
-    /// includes the epochs and the slot below which the validator may not sign.
+    /// Returns this validator's row in the form that is hashed into the slashing DB's checksum. The row holds the validator's ID, its
+    /// public key, and the epochs and slot below which it may not sign.
     pub(super) fn row<'a>(&self, key: &'a GroupKey) -> Row<'a> {
         // `set_floor` has already refused numbers that do not fit into a column. So this conversion cannot fail.
         let floors = floor_to_columns(&self.floor).unwrap_or_default();

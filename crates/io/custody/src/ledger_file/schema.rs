@@ -7,8 +7,10 @@ use slashing::{AttestationEpochs, Floor};
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 
-/// The schema version of an ordinary slashing protection database. A database has [`HANDOVER_VERSION`] instead while it stores a last epoch
-/// in which the node's key shares may sign before new shares take over.
+/// The schema version of an ordinary slashing protection database.
+///
+/// While the database stores an expiry epoch for the key shares, it has [`HANDOVER_VERSION`] instead. An older release would ignore the
+/// expiry and keep signing, so the higher version makes that release refuse the file.
 pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
 
 /// The schema version of a slashing protection database whose key shares are being handed over to new ones. Such a database stores the last
@@ -106,8 +108,10 @@ pub(super) fn floor_from_columns([source, target, slot]: [Option<i64>; 3]) -> Fl
     Floor { vote, block: slot.map(|slot| Slot(from_sql_number(slot))) }
 }
 
-/// Converts an SQLite integer to `u64` by taking its absolute value. This is safe, because Phalanx never writes a negative number. If file
-/// damage makes a number negative, the database's checksum no longer matches.
+/// Converts an SQLite integer to `u64` by taking its absolute value.
+///
+/// Phalanx never writes a negative number, so only file damage can produce one. This conversion does not hide such damage, because the
+/// database's checksum is computed from the signed values as they are stored.
 pub(super) fn from_sql_number(number: i64) -> u64 {
     number.unsigned_abs()
 }

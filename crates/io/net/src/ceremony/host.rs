@@ -185,8 +185,12 @@ impl Host {
         self.0.status.send_modify(|status| status.abort_reason = Some(why.to_owned()));
     }
 
-    /// Notifies all peers that this node is done, waits up to `max_wait` until they are done too or know why we aborted, and shuts down.
-    /// With a `max_wait` of zero, it shuts down immediately, as if the node had been killed. Peers then wait for it to return.
+    /// Leaves the ceremony and shuts down the host.
+    ///
+    /// First tells the peers that this node is leaving, and waits up to `max_wait` for them to finish too. If this node has aborted the
+    /// ceremony, it waits only until the peers know the reason.
+    ///
+    /// With a `max_wait` of zero, the peers are not told, as if the node had been killed. The peers then wait for this node to reconnect.
     pub async fn leave(&self, max_wait: Duration) {
         if !max_wait.is_zero() {
             self.wait_until_peers_leave(max_wait).await;

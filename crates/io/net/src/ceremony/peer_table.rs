@@ -21,8 +21,8 @@ pub(crate) struct PeerState {
     /// The ID of the libp2p stream that the peer opened to report its key ceremony progress to this node, if there is one. A newer stream
     /// has a higher ID.
     pub(crate) reports: Option<u64>,
-    /// The ID of the stream that this node opened to report its key ceremony progress to the peer. It is set once the peer has responded on
-    /// that stream.
+    /// The ID of the outbound stream on which this node sends its ceremony progress reports to the peer, and reads the peer's responses.
+    /// `None` until the peer has accepted a report on that stream, and again after the stream ends.
     pub(crate) responses: Option<u64>,
     /// Whether the peer was accepted as a participant, because its latest progress report showed that it is in the same key ceremony as
     /// this node.

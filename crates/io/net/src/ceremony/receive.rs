@@ -34,7 +34,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 1000;
 
-/// The kinds of ceremony message that peers send on inbound streams.
+/// The kinds of ceremony message that a peer sends by opening a new stream. The only other kind, `Channel::Endorsement`, is the response on
+/// a stream that this node has opened.
 const OPENED: [Channel; 8] = [
     Channel::Endorse,
     Channel::Announcement,

@@ -24,11 +24,10 @@ use crate::streams::Control;
 
 /// Timeout for a peer to read a message and respond. Charon nodes take up to a minute (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(62);
-/// Maximum number of Pedersen DKG messages in flight to one peer, far below the peer's stream limit. Each such message is for one
-/// validator, and parallel messages may arrive in any order.
+/// The maximum number of Pedersen DKG messages in flight to one peer. This is far below the peer's stream limit.
 ///
-/// Charon, the other distributed validator client that can take part, handles one validator at a time. So a Charon peer is sent the
-/// messages for the next validator only after that peer has finished the previous validator.
+/// Each message is for one validator, and parallel messages may arrive in any order. A Charon peer needs the validators in order. So a
+/// ceremony that may include Charon finishes each validator before it produces messages for the next.
 const PARALLEL: usize = 32;
 /// Maximum size, in bytes, of the response in which a peer returns its signature over one of this node's broadcasts.
 const MAX_RESPONSE_BYTES: usize = 1 << 10;

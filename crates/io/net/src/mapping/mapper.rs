@@ -92,8 +92,11 @@ impl Mapper {
         }
     }
 
-    /// Makes one mapping attempt. Keeps the current mapping if it has a public address, and otherwise tries each protocol that the router
-    /// supports.
+    /// Makes one attempt to have the local router forward this node's P2P port. Returns the port mapping, or else the most informative
+    /// failure.
+    ///
+    /// An existing mapping is kept if it has a public address. Otherwise this tries UPnP, NAT-PMP and PCP, as far as the router supports
+    /// them.
     pub(super) async fn attempt(&mut self, gateway: Gateway) -> Mapping {
         let mut outcome = self.keep_held().await.unwrap_or_default();
         if matches!(outcome, Mapping::Open { .. }) {

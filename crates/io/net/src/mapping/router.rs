@@ -58,8 +58,8 @@ impl Router {
         }
     }
 
-    /// Returns true for NAT-PMP and PCP, which expose only one of the router's internet uplinks. UPnP may offer several, so another one can
-    /// be tried if a mapping gets a private external address.
+    /// Returns true if this router is controlled through NAT-PMP or PCP, which give access to only one internet uplink. UPnP may offer
+    /// several uplinks. So if a mapping gets a private external address, only a UPnP router is worth another try.
     pub(super) fn has_one_connection(&self) -> bool {
         matches!(self.protocol, Protocol::Pmp(_))
     }

@@ -291,7 +291,10 @@ async fn fetch(request: RequestBuilder) -> Result<String, Failure> {
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
-/// Yields the fields of each XML element called `name`, up to the first parse error. It builds no tree, so deep nesting costs nothing.
+/// Yields one map for each XML element called `name`. The map holds the text of the elements nested in that element, by tag name.
+/// Attributes are ignored.
+///
+/// Stops at the first parse error. Builds no tree, so deep nesting costs nothing.
 fn groups<'a>(xml: &'a str, name: &'a str) -> impl Iterator<Item = Fields> + 'a {
     let mut reader = quick_xml::Reader::from_str(xml);
     std::iter::from_fn(move || {

@@ -1,8 +1,10 @@
 //! Batches the multiplexer's frames into fewer writes.
 //!
-//! Yamux writes each frame's header and body separately, and flushes after each frame. A small message takes half a dozen writes, each of
-//! which would be encrypted, sent and received on its own. Yamux reads whenever it has nothing left to write, so this wrapper flushes at
-//! that point.
+//! Yamux writes each frame's header and body separately, and flushes after each frame. A small message takes several frames, and so half a
+//! dozen writes. Each write would be encrypted, sent and received on its own.
+//!
+//! This wrapper therefore buffers the writes and ignores Yamux's flushes. It flushes when a read would block instead. That is soon enough,
+//! because Yamux always reads once it has nothing left to write.
 
 use std::io;
 use std::pin::Pin;

@@ -1,7 +1,10 @@
 //! The part of the [`Driver`] that decides which peers to dial on which route, and dials them.
 //!
-//! TCP is dialled until it connects. QUIC is dialled only while some peer has no direct connection. QUIC dials use the node's listen port,
-//! so each one punches a hole in the local NAT for the peer's own dials. Two nodes behind NATs can thus connect without a third party.
+//! Each peer is dialled over TCP until it has a TCP connection. QUIC is dialled only while at least one peer has no direct connection. QUIC
+//! dials then go to all peers, because even a peer that is connected over TCP can report this node's external UDP port.
+//!
+//! QUIC dials use the node's listen port, so each one punches a hole in the local NAT for the peer's own dials. Two nodes behind NATs can
+//! thus connect without a third party.
 
 use std::time::Duration;
 

@@ -45,15 +45,17 @@ pub(crate) struct Driver {
     pub(super) external: Vec<Multiaddr>,
     /// The listen addresses that the operator configured.
     pub(super) listen: Vec<Multiaddr>,
-    /// Which of this machine's addresses may be announced, and when that was last determined.
+    /// A cached list of this machine's public IP addresses that may be announced to peers, with the time at which the list was made. Other
+    /// public addresses, such as a home address behind a VPN, must stay secret.
     pub(super) exposure: Option<(Instant, crate::Exposure)>,
     pub(super) mapping: watch::Receiver<Mapping>,
-    /// When this node's addresses were last pushed to the peers. `None` if an address has been added since.
+    /// When this node last sent its addresses to the peers in a libp2p identify push. `None` means that a push is due, because there has
+    /// been none yet or the node has a new address.
     pub(super) pushed: Option<Instant>,
     /// Optional extra listen addresses whose port was in use, and which are retried for a while.
     busy: Vec<Multiaddr>,
     started: Instant,
-    /// The redial schedule for direct TCP connections. `quic` is the same for QUIC.
+    /// When to next dial each peer directly over TCP.
     pub(super) tcp: Redial<PeerIndex>,
     pub(super) quic: Redial<PeerIndex>,
     /// When to next dial each disconnected peer through a libp2p circuit relay.
@@ -67,15 +69,16 @@ pub(crate) struct Driver {
     pub(super) relays: Relays,
     relay_responses: Queries,
     pub(super) unreachable: UnreachablePeers,
-    /// The open connections to each peer, including peers from outside the cluster, such as a joining operator. A peer without connections
-    /// has no entry.
+    /// The open connections to each peer. A peer without connections has no entry. A peer from outside the cluster, such as a joining
+    /// operator, is listed under a temporary index that no cluster member uses.
     pub(super) connections: BTreeMap<PeerIndex, Links>,
     /// The session number of each connected peer and guest (a peer from outside the cluster). The number changes when a new session starts,
     /// for example after a reconnect.
     pub(super) sessions: ConnectedPeers,
     last_session: u64,
-    /// For each peer, the connections to a node that has the peer's ID but older or newer key shares than this node, oldest connection
-    /// first. These *recovery links* carry no duty messages. They only let the outdated node learn that its shares have been replaced.
+    /// Each peer's *recovery links*, oldest first. A recovery link is a connection to a node that the peer's operator runs with an older or
+    /// newer set of key shares than this node's. Such a link carries no duty messages. It only lets the outdated node learn that its shares
+    /// have been replaced.
     pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
     pub(super) to_host: HostSenders,
     pub(super) subprotocols: Vec<Opening>,

@@ -57,11 +57,12 @@ impl Driver {
         }
     }
 
-    /// Handles a connection to a process that has the peer's ID but an incompatible purpose, such as a key ceremony instead of a node. That
-    /// process must not be treated as a cluster member.
+    /// Handles a connection that has the right peer ID, but has reached the wrong program. For example, this host belongs to a node, but
+    /// the remote end is the peer's key ceremony, or a node with an older or newer set of key shares. That program must not be treated as a
+    /// cluster member.
     ///
-    /// The connection is closed, unless both ends are running nodes whose key shares differ. Then it stays open, but only so that the
-    /// outdated node can learn that its shares have been replaced.
+    /// If the two ends are nodes with different sets of key shares, the connection stays open, but only so that the outdated node can learn
+    /// that its shares have been replaced. In all other cases the connection is closed.
     fn on_other_program(
         &mut self,
         peer: PeerIndex,
@@ -88,8 +89,8 @@ impl Driver {
         }
     }
 
-    /// Stops dialling this connection's address for a while, because it led to the wrong process with the peer's ID, such as a key ceremony
-    /// instead of a node. The right process may be listening at another address.
+    /// Stops dialling this connection's address for a while, because the wrong program answered there. An operator can run a node and a key
+    /// ceremony as separate programs with the same libp2p peer ID. The wanted program may be listening at another of the peer's addresses.
     fn avoid_other_program(&mut self, peer: PeerIndex, connection: ConnectionId) {
         let address =
             self.links_of(peer).find(|link| link.id == connection && link.is_dialled && !link.is_relayed());

@@ -30,8 +30,8 @@ enum Pinging {
     Once,
     /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
-    /// Pings need to be restarted. They were suspended while incoming messages showed that the connection was alive, but there are now
-    /// signs that it has failed.
+    /// Pings are suspended, but are due to resume because sending on this connection may have stopped working. One sign of that is that the
+    /// peer has moved its traffic to another connection.
     Doubted,
 }
 
@@ -45,8 +45,8 @@ pub(super) struct Link {
     /// When a ping or a message last showed that the connection works. `None` if the peer does not support pings.
     pub(super) last_alive: Option<Instant>,
     pinging: Pinging,
-    /// When the latest message arrived on one of this connection's long-lived streams. Messages that have a stream of their own do not
-    /// count.
+    /// When the latest message arrived on one of this connection's long-lived streams, which carry many messages each. Arrivals are not
+    /// tracked for protocols that open one stream per message, such as Charon's.
     last_message: Option<Instant>,
     /// The time at which the peer last opened a stream on this connection, counting only streams that have delivered a message. The
     /// connection with the latest such time is the one that the peer currently sends on.
@@ -68,8 +68,8 @@ pub(super) struct Link {
     /// True once the peer's libp2p identify message has shown that the remote process is doing the same job as this one, or a compatible
     /// one (`Purpose`). For example, both are nodes of the same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
-    /// True if messages to the peer may be in flight on this connection, so that they must be resent if it stalls. Set when the connection
-    /// is chosen for sending, and cleared once those messages are resent on another one.
+    /// True if this connection has been chosen for sending, and so may hold undelivered messages. If the connection stalls, the messages
+    /// must be resent. Delivery is not tracked, so the flag is cleared only when a resend starts on another connection.
     is_used: bool,
 }
 
@@ -117,11 +117,10 @@ impl Link {
         }
     }
 
-    /// Marks the connection as possibly broken, after signs that sending has failed. This applies only if pings are suspended, which
-    /// happens while the peer's messages keep arriving. Otherwise it does nothing.
+    /// Marks a connection whose pings are suspended as possibly broken, so that its pings resume. Does nothing if pings are not suspended.
     ///
-    /// Pings then resume. The time when the connection was last known to work (`last_alive`) goes back to the last successful ping, because
-    /// incoming messages do not prove that sending works.
+    /// Pings are suspended while the peer's messages keep arriving, and each arrival advances `last_alive`. But incoming messages do not
+    /// prove that sending works. So this method sets `last_alive` back to the last successful ping.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
@@ -160,14 +159,14 @@ pub(super) struct Links {
     session: Option<Instant>,
 }
 
-/// Why a new session with a peer starts. A session is a period in which no message to the peer is suspected to be lost. When a new one
-/// starts, the sending tasks retry, and the duty engine resends the messages that are still needed.
+/// The reason why earlier messages to a peer may have been lost. Each such event starts a new *session* with the peer. The sending tasks
+/// then retry their pending messages, and the duty engine resends the messages that are still needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewSession {
     /// The peer has connected for the first time, or has reconnected. It may have restarted in between, and lost the messages sent earlier.
     Connected,
-    /// Messages may be stuck on a connection whose ping response is overdue. Another connection to the same peer works, so they are resent
-    /// on that one, as after a reconnect.
+    /// A connection that has carried messages to the peer is late in responding to a ping, so those messages might not have arrived.
+    /// Another connection to the peer still works, and the messages are resent over the working connection.
     Stuck,
 }
 
@@ -207,18 +206,18 @@ impl Links {
         self.session = None;
     }
 
-    /// Chooses the connection that carries messages to the peer. Returns `Some` if earlier messages may have been lost and must be resent.
-    ///
-    /// The criteria, most important first, are:
+    /// Chooses the connection that carries messages to the peer. Each criterion only breaks ties among the ones before it:
     ///
     /// 1. No overdue ping.
     /// 2. Direct rather than relayed.
-    /// 3. TCP rather than QUIC. TCP runs in the kernel, which also reports immediately when the peer's process exits.
-    /// 4. The same route as before, so that messages keep using a relay while it works.
+    /// 3. TCP rather than QUIC. TCP runs in the kernel, which reports immediately when the peer's process exits.
+    /// 4. The same relay as the previous choice.
     /// 5. Newly opened. The peer may have restarted, in which case its older connections are dead.
+    /// 6. Already in use.
     ///
-    /// Criterion 5 ignores a connection opened within `Limits::same_session` of the last `Some` result. That only means that both sides
-    /// dialled at once. Staying on the current connection then leaves just one to monitor.
+    /// Returns `Some` if earlier messages may have been lost and must be resent. That starts a new *session*. A connection that opens
+    /// within `Limits::same_session` of a session's start does not count as newly opened, because it only shows that both sides dialled at
+    /// once.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
         let is_new =
@@ -251,12 +250,12 @@ impl Links {
         new_session
     }
 
-    /// Suspends or resumes pings on the peer's connections, and returns the connections that must change. `arrivals` has the time of the
-    /// latest new message on each connection.
+    /// Decides which of the peer's connections need pings. Returns a command for each connection whose pings must be suspended or resumed.
+    /// `arrivals` has the time of the latest new message on each connection.
     ///
-    /// A Phalanx peer sends a status message every second, and pings can be suspended while these arrive. Once one is overdue, all
-    /// connections are pinged, including unused ones. If the connection in use turns out to be dead, this node then already knows which
-    /// other one works.
+    /// A Phalanx peer sends a status message every second, so pings can be suspended while those messages arrive. When a status message is
+    /// overdue, pings resume on all connections, including unused ones. If the connection in use turns out to be dead, this node then
+    /// already knows a working replacement.
     pub(super) fn pace_pings(
         &mut self,
         arrivals: &BTreeMap<ConnectionId, Arrivals>,
@@ -303,11 +302,11 @@ impl Links {
         changes
     }
 
-    /// Records when the latest message arrived on each connection.
+    /// Records when the latest message arrived on each connection, and checks whether the peer has switched connections.
     ///
-    /// If the peer moves its traffic away from a connection that this node sends on, it has found that connection broken. TCP may not
-    /// notice, because a proxy can hide a one-way failure. So this node resumes any suspended pings, to test all connections except the one
-    /// that the peer now uses.
+    /// A connection's pings are suspended while the peer's messages show that it is alive. But suppose the peer stops sending on a
+    /// connection that this node also sends on, and moves to another. The peer has then found the old connection broken. TCP may not
+    /// notice, because a proxy can hide a one-way failure. So this node resumes pings on every connection except the peer's new one.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {

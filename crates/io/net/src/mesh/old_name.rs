@@ -37,8 +37,10 @@ const LETTER: u8 = b'c';
 #[derive(Clone)]
 pub(super) struct Multiplexer(pub(super) Yamux);
 
-/// A multiplexed connection whose streams can negotiate the protocol name `charon/priority/2.0.0`. libp2p requires a leading slash, so that
-/// name is translated to and from `/haron/priority/2.0.0`, which has the same length.
+/// A multiplexed connection that supports Charon's old protocol name, `charon/priority/2.0.0`.
+///
+/// libp2p rejects a name without a leading slash. So this wrapper replaces the name's first byte: the wire has `charon/priority/2.0.0`, and
+/// libp2p sees `/haron/priority/2.0.0`. Replacing a byte instead of adding one keeps the name's length prefix valid.
 pub(super) struct Muxer<M> {
     inner: M,
     /// Counts a QUIC connection against the peer's quota of buffered bytes, until dropped. The quota does not track QUIC's actual buffer
@@ -60,9 +62,9 @@ impl<M> Muxer<M> {
 /// which gives `/haron/priority/2.0.0` and keeps the length prefix valid. Writes restore the `c`.
 pub(super) struct Substream<S> {
     inner: S,
-    /// The number of bytes read so far, used to find the first byte of the protocol name in the stream's header. That byte may have to be
-    /// replaced, because libp2p rejects a name without a leading `/`, such as Charon's `charon/priority/2.0.0`. Counting stops after that
-    /// byte. `written` does the same for writes.
+    /// The number of bytes read from this stream, counted only until the first byte of the negotiated protocol name (at offset `PLACE`) has
+    /// passed. The count locates that byte, so that the `c` of `charon/priority/2.0.0` can be overwritten with the `/` that libp2p
+    /// requires.
     read: usize,
     written: usize,
 }

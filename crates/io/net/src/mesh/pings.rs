@@ -21,7 +21,10 @@ use libp2p::{Multiaddr, PeerId, ping};
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 type Outcome = Result<Duration, ping::Failure>;
 
-/// A command to a connection's ping handler: keep pinging, or stop after the next successful ping. It applies until the next command.
+/// Tells a connection's ping handler whether to keep pinging.
+///
+/// `Once` makes the handler stop after its next successful ping, which confirms that the connection works in both directions. `Continuous`
+/// resumes regular pings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     /// Ping at the configured interval. Every connection starts in this mode.

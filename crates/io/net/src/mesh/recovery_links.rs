@@ -1,8 +1,8 @@
 //! The part of the libp2p swarm's event loop ([`Driver`]) that keeps *recovery links*: connections to nodes whose key shares differ from
 //! this node's, because one of the two missed a resharing (docs/protocol/recovery.md).
 //!
-//! A recovery link carries no duty messages. It lets the outdated node learn that its key shares have been replaced. Either side may need
-//! the link, because NAT may prevent dialling in the other direction.
+//! A recovery link carries no duty messages. It lets the outdated node learn that its key shares have been replaced. The link is kept no
+//! matter which node dialled, because NAT may prevent the outdated node from dialling the up-to-date one.
 
 use std::time::Duration;
 
@@ -17,10 +17,11 @@ use super::links::RecoveryLink;
 /// outdated node learns that its shares have expired. The time is long enough to transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// How long to stay connected to a peer's node that has another set of key shares, while the peer's regular node is connected too. An
-/// operator may run both after a resharing.
+/// The time limit for a recovery link to a peer that also has a normal connection. A recovery link leads to a node with an older or newer
+/// set of key shares, and lets the outdated node learn that its shares have been replaced.
 ///
-/// The time is short because both nodes have the same libp2p peer ID. Traffic that this node relays to that ID could reach the wrong one.
+/// A peer has both kinds of connection if its operator runs an old and a new node after a resharing. Those two nodes have the same libp2p
+/// peer ID, so traffic that this node relays to that ID could reach the wrong node. That is why the limit is short.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -63,10 +64,10 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that the operator `peer` runs a node whose set of key shares differs from ours, as can happen after a resharing. `shares` is
-    /// the hash of that set. It is stored in:
+    /// Records that the operator `peer` runs a node with a different generation of key shares, as can happen after a resharing. `shares` is
+    /// a hash of all the public key shares in that node's cluster lock. The hash is stored in:
     ///
-    /// - `OtherShares::beside` if the operator also has a connected node with our set, and so still counts as a cluster member;
+    /// - `OtherShares::beside` if the operator also has a connected node of our generation, and so still counts as a cluster member;
     /// - `OtherShares::instead` otherwise.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
@@ -76,10 +77,11 @@ impl Driver {
         });
     }
 
-    /// Closes the recovery links that have reached their time limit. A recovery link connects two nodes with different sets of key shares,
-    /// so that the outdated one can learn that its shares have expired.
+    /// Closes the recovery links that have reached their time limit. A recovery link connects a node that missed a resharing to an
+    /// up-to-date peer, so that the outdated node can learn that its key shares have expired.
     ///
-    /// Also records, for each peer with such a link, whether its operator has a second node connected that does use our set of key shares.
+    /// Also refreshes each linked peer's entry in `OtherShares`. The entry depends on whether the peer's operator also has a node connected
+    /// whose key shares match this node's, which can change while the link is open.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {
@@ -95,8 +97,8 @@ impl Driver {
         }
     }
 
-    /// Returns the oldest recovery link to the peer, which is the one that new streams use. A recovery link is a connection to a node whose
-    /// key shares are older or newer than this node's.
+    /// Returns the peer's oldest recovery link, which is the one that new streams use. A recovery link connects two nodes from before and
+    /// after a resharing, so that the outdated node can learn that its key shares have been replaced.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

@@ -209,8 +209,8 @@ impl Relays {
         !is_renewal || before.is_none_or(|before| now >= before + SHORTEST_RENEWAL)
     }
 
-    /// Handles a closed libp2p listener. If it was listening for connections through a relay, that relay has rejected or stopped accepting
-    /// connections for this node, and its peer ID is returned. Returns `None` for other listeners.
+    /// Handles a closed libp2p listener. If the listener was for a reservation at a relay, schedules a new reservation request and returns
+    /// the relay's peer ID. Such a listener closes when the relay rejects or ends the reservation. Returns `None` for other listeners.
     pub(crate) fn listener_closed(&mut self, listener: ListenerId, now: Instant) -> Option<PeerId> {
         let position = self.listeners.iter().position(|(known, _)| *known == listener)?;
         let (_, id) = self.listeners.swap_remove(position);

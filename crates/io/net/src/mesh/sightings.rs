@@ -13,12 +13,14 @@ use crate::address::{Transport, is_public_ip, socket_of};
 /// Maximum number of observed addresses to use. A NAT that assigns a new port to each connection shows each peer a different address.
 const ADDRESSES: usize = 6;
 
-/// This node's public IPv4 address, as observed by the other end of a direct connection. A node knows its IPv6 addresses without help.
+/// This node's public IPv4 address, as observed by the other end of a direct connection. Only IPv4 is recorded, because the node can read
+/// its public IPv6 addresses from its own interfaces.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sighting {
     transport: Transport,
     socket: SocketAddrV4,
-    /// True if the connection uses this node's listen port. Otherwise only the observed IP address is meaningful.
+    /// True if the connection's local port is this node's listen port. Only then does the port in `socket` show where NAT maps the listen
+    /// port.
     is_own_port: bool,
 }
 
@@ -35,8 +37,11 @@ impl Sighting {
 
 /// Returns the likely public addresses of the `listening` sockets, the most often reported first.
 ///
-/// `sightings` holds the addresses at which peers and relays see this node. Each peer or relay gets one vote, for the IP address in its
-/// first entry. If it reported no external port, assumes that the router preserves the internal port, as most do.
+/// `sightings` holds the addresses at which peers and relays see this node. For each transport, each of these observers votes for one pair
+/// of IP address and port. Different ports count as different addresses.
+///
+/// The IP address is the observer's first in `sightings`. The port is the public port that the observer saw for the listening socket. If
+/// the observer saw none, the local port is used, because most routers preserve port numbers.
 pub(super) fn addresses(
     sightings: &[(PeerId, Sighting)],
     listening: &[(Transport, SocketAddr)],

@@ -108,12 +108,13 @@ fn build_swarm(
         .build())
 }
 
-/// Builds the circuit relay server. It serves cluster peers, and outsiders in a shared task such as a key ceremony. It refuses `visitors`,
-/// which may only connect briefly to ask whether their cluster lock has been replaced. The connection gate rejects everyone else before
-/// they reach the relay.
+/// Builds the circuit relay server. Every node runs one, because some of its peers may be unable to reach each other directly.
 ///
-/// Every node acts as a relay, because two peers that can both reach it may be unable to reach each other. The limits allow for a cluster
-/// in which all other nodes depend on this one, and cap what a single peer can use.
+/// The relay serves any connected node except `visitors`. Those are outsiders that may only connect briefly, to ask whether their cluster
+/// lock has been replaced. Unknown nodes never get this far, because the connection gate rejects them.
+///
+/// The limits on reservations and circuits are high enough for all `others` peers to depend on this relay. They also cap what a single peer
+/// can use.
 fn relay_server(me: PeerId, others: usize, visitors: Visitors) -> Contained<relay::Behaviour> {
     let is_no_visitor = move |id: PeerId, _: &Multiaddr, _| !visitors.contains(&id);
     let config = relay::Config {

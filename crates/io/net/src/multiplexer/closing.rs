@@ -17,7 +17,10 @@ impl ClosingWatch {
         ClosingWatch(Box::pin(closing.clone().cancelled_owned()))
     }
 
-    /// Passes through the result of polling a read or write. If that is pending, fails it as soon as the connection is closed.
+    /// Makes a pending read or write fail once this node closes the connection. Call this with the result of each poll.
+    ///
+    /// A ready result is returned unchanged. A pending result becomes an error if the connection is closed. Otherwise the result stays
+    /// pending, and closing the connection will wake the task.
     pub(super) fn guard<T>(
         &mut self,
         cx: &mut Context<'_>,

@@ -53,14 +53,17 @@ pub(crate) struct Quota(Arc<Mutex<Account>>);
 #[derive(Default)]
 struct Account {
     limit: usize,
-    /// The bytes that count against this peer's quota: the unread bytes of its Yamux streams, plus the whole receive windows of its QUIC
-    /// connections.
+    /// How many bytes count against the limit on data buffered for this peer.
+    ///
+    /// For Yamux streams, these are the bytes that have arrived but that this node has not read yet. QUIC's buffer use is not tracked, so
+    /// each QUIC connection counts with its worst case: the whole receive window.
     held: usize,
     windows: usize,
     /// The peer's ID, for logging a warning when the peer exceeds its quota. Set to `None` afterwards, so that the warning is logged only
     /// once.
     to_name: Option<PeerId>,
-    /// The counter for stream and connection keys. Yamux stream IDs cannot serve as keys, because a peer can reuse them.
+    /// The counter that generates unique keys for the `streams` and `connections` maps. Yamux stream IDs cannot serve as map keys, because
+    /// a peer can reuse an ID.
     next_key: u64,
     streams: BTreeMap<u64, Unread>,
     connections: BTreeMap<u64, Link>,
@@ -85,8 +88,8 @@ struct Link {
     keys: BTreeMap<u32, u64>,
     /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The payload size, in bytes, of the Yamux frame that has just opened an inbound stream. Unread bytes are counted per stream, but this
-    /// stream has no counter yet. The size is held here until it does, and only then counts towards the peer's quota.
+    /// The payload size, in bytes, of the Yamux frame that has just opened an inbound stream. That frame arrives before the stream is
+    /// registered with the peer's quota. So the size waits here, and is charged to the stream when the stream is registered.
     opening: usize,
     /// True if the last write to the socket would have blocked.
     is_blocked: bool,
@@ -146,10 +149,10 @@ impl Account {
         self.release(stream.bytes);
     }
 
-    /// Frees buffer space when the peer is over its limit of unread bytes, by resetting its open stream with the most unread bytes.
+    /// Resets the peer's open stream that has the most unread bytes. Call this when the peer is over its limit of unread bytes.
     ///
-    /// Streams that were already dropped or reset will free their bytes soon. So no stream is reset if those hold at least as many bytes in
-    /// total as the largest open stream.
+    /// Streams that have already ended still count against the limit, but will free their bytes soon. If the ended streams will free at
+    /// least as many bytes as the reset would, nothing is reset.
     fn make_room(&mut self) {
         let ended: usize =
             self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
@@ -172,8 +175,8 @@ impl Quota {
     /// Counts a QUIC connection's whole receive window, `bytes`, against the peer's limit on unread bytes, until the returned guard is
     /// dropped. QUIC's flow control ensures that the connection never buffers more than that.
     ///
-    /// Returns `None` if all such windows together would exceed three quarters of the limit. That leaves room for the peer's other
-    /// connections.
+    /// Returns `None` if the peer's QUIC windows together would exceed three quarters of the limit. The last quarter is kept for the peer's
+    /// TCP and relayed connections.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
         if account.windows + bytes > account.limit / 4 * 3 {
@@ -206,8 +209,8 @@ impl Quota {
         account.release(freed);
     }
 
-    /// Closes the Yamux stream that `key` identifies, because its user has dropped it. The stream is also scheduled for removal from the
-    /// peer's quota of unread bytes.
+    /// Closes the Yamux stream that `key` identifies, because its user has dropped it. The stream's unread bytes keep counting against the
+    /// peer's quota until Yamux has freed them, in a later poll of the connection.
     pub(super) fn end(&self, key: u64) {
         self.0.lock().end(key);
     }
@@ -294,11 +297,11 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Runs `work`, which polls the Yamux connection. Then stops counting the unread bytes of previously dropped or reset streams against
-    /// the peer's quota.
+    /// Runs `work`, which polls the Yamux connection. If Yamux has then freed the unread bytes of streams that ended before this call,
+    /// credits those bytes back to the peer's quota.
     ///
-    /// Yamux buffers those bytes until it has sent the streams' closing frames. So they are released only if `work` returns `Pending` and
-    /// the socket is not blocked. Otherwise a later call releases them.
+    /// Yamux frees an ended stream's bytes only after sending the stream's closing frame. If `work` returns `Pending` although the socket
+    /// is not blocked, Yamux has nothing left to send, so the bytes are free. Otherwise they are left for a later call.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

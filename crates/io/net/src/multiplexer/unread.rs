@@ -104,8 +104,8 @@ impl AsyncWrite for Stream {
 pub(super) struct Metered<C> {
     socket: C,
     share: Arc<Share>,
-    /// The state of the Yamux frame that is being received: `head` is its header, and `arrived` counts its bytes so far, including the
-    /// header.
+    /// The header of the Yamux frame that is being received. The header is incomplete while `arrived`, the number of bytes received of this
+    /// frame, is below `HEAD`.
     head: [u8; HEAD],
     arrived: usize,
 }

@@ -1,8 +1,8 @@
-//! Receives the messages that get no response: consensus messages and sets of partial signatures (docs/protocol/wire.md 4 and 5),
-//! and between Phalanx nodes the registrations that change fee recipients (docs/protocol/registrations.md).
+//! Receives the messages that get no response: consensus messages and sets of partial signatures (docs/protocol/wire.md 4 and 5). Phalanx
+//! nodes also send each other a third kind, the registrations that change fee recipients (docs/protocol/registrations.md).
 //!
-//! Charon opens a stream for each consensus message and each set; Phalanx nodes share a stream between small ones, and
-//! may use the encodings of the fast protocol (docs/protocol/fast-wire.md).
+//! Charon opens a new stream for every message. Phalanx nodes send small consensus messages and small signature sets over long-lived
+//! streams, and may use the encodings of the fast protocol (docs/protocol/fast-wire.md).
 
 use duty::DutyKind;
 use qbft::PeerIndex;

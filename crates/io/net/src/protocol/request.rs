@@ -69,7 +69,7 @@ impl Requester {
         self.send(stream, request).await
     }
 
-    /// Opens a stream to the peer with the first of the protocols that it speaks.
+    /// Opens a stream to the peer, using the first entry of `protocols` that the peer supports. Returns the chosen protocol and the stream.
     pub(crate) async fn open(
         &self,
         protocols: Vec<StreamProtocol>,

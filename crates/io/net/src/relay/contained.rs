@@ -13,13 +13,14 @@ use libp2p::{Multiaddr, PeerId, dcutr, relay};
 
 use crate::containment::contain;
 
-/// Wraps a behaviour so that a panic while handling a connection event only loses that event.
+/// Wraps a libp2p relay behaviour, so that a panic while handling a connection event loses only that event.
 ///
-/// libp2p's relay panics when a connection's events arrive in an unexpected order, which the remote side can cause: a client by renewing
-/// its reservation just as it expires, or a relay by accepting one and disconnecting. These panics occur before any state changes, so the
-/// behaviour can continue.
+/// libp2p's relay panics when a connection's events arrive in an unexpected order. The remote side can cause that: a client by renewing its
+/// reservation just as it expires, or a relay by accepting a reservation and disconnecting. These panics occur before any state changes, so
+/// the behaviour can continue.
 ///
-/// The wrapper also keeps relayed addresses from being announced, so that only the driver decides on this node's addresses.
+/// The wrapper also stops the behaviour from adding or removing the swarm's external addresses. Phalanx's own event loop decides which
+/// addresses are announced to peers.
 pub(crate) struct Contained<B>(pub(crate) B);
 
 impl Contained<relay::Behaviour> {

@@ -30,7 +30,10 @@ pub(crate) struct Handler {
     subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
     traffic: TrafficRecorder,
-    /// Timeout for an inbound stream to negotiate its protocol. It includes any wait while the peer is at its limit of open streams.
+    /// Timeout for an inbound stream to negotiate its protocol and be accepted.
+    ///
+    /// This node limits how many streams each peer may have open. A stream above that limit waits for a free slot, and the wait counts
+    /// towards this timeout.
     inbound_timeout: Duration,
     /// Timeout for an outbound stream to negotiate its protocol.
     outbound_timeout: Duration,

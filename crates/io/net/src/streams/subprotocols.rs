@@ -23,23 +23,26 @@ use super::{Control, Inbound, OpenError, Slot};
 pub(super) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/lane/1");
 
 const ACCEPTED: u8 = 0;
-/// The status byte that rejects an inbound stream as unknown. Either no subprotocol (a named group of streams, such as a key ceremony's) is
-/// registered under the requested name, or it does not allow this protocol or this peer.
+/// The status byte that rejects an inbound stream as unknown. The stream's opener names a task (a *subprotocol*), such as a key ceremony,
+/// and the stream protocol that it wants to speak. This byte means that no task has that name, or that the task does not accept that stream
+/// protocol or that peer.
 const UNKNOWN: u8 = 1;
 const BUSY: u8 = 2;
 
 /// Maximum inbound streams per peer in one subprotocol, such as that of a key ceremony. A ceremony uses up to 32 parallel streams for
 /// per-validator messages, and a dozen for other messages.
 const SLOTS_PER_SUBPROTOCOL: usize = 48;
-/// Maximum inbound streams per peer, in total for all side channels on the node's connections, such as those of key ceremonies. The node's
-/// own protocols may use another 128 by default (`Limits::streams_per_peer`). The sum, 232, stays below a QUIC connection's limit of 256
-/// streams.
+/// The maximum number of inbound streams per peer for all subprotocols together. A subprotocol carries the traffic of an extra task, such
+/// as a key ceremony, over the node's connections.
+///
+/// The node's regular traffic, such as consensus messages, may use another 128 streams by default (`Limits::streams_per_peer`). The sum,
+/// 232, stays below a QUIC connection's limit of 256 streams.
 const SLOTS_PER_PEER: usize = 104;
 /// Maximum number of outbound streams that are waiting for the peer to accept or reject them, per subprotocol and peer.
 const OPENING: usize = 16;
 
-/// The registry that routes inbound streams by name to the tasks that borrow the node's connections, such as a key ceremony. Each task's
-/// group of streams is a subprotocol. Clones share the registry.
+/// Routes inbound streams to tasks that use the running node's connections instead of opening their own, such as a key ceremony. Each task
+/// registers a subprotocol name, and a peer sends that name at the start of each stream. Clones share the registry.
 #[derive(Clone, Default)]
 pub(crate) struct Subprotocols(Arc<Mutex<BTreeMap<String, Entrance>>>);
 
@@ -52,8 +55,10 @@ struct Entrance {
 }
 
 impl Subprotocols {
-    /// Starts accepting the streams that `peers` open for `protocols` under the subprotocol name `name`. The name identifies one task, such
-    /// as a key ceremony. Returns the receiver of those streams.
+    /// Registers a task, such as a key ceremony, under the subprotocol name `name`. Returns the receiver of the task's inbound streams.
+    ///
+    /// A peer starts each stream by sending a subprotocol name and the stream protocol that it wants to speak. The task gets the stream if
+    /// the name is `name`, the stream protocol is in `protocols`, and the peer is in `peers`.
     pub(crate) fn open(
         &self,
         name: &str,

@@ -12,14 +12,16 @@ use tokio::time::Instant;
 pub(crate) struct Arrivals {
     /// When the latest message arrived.
     pub(crate) latest: Instant,
-    /// The opening time of the newest stream that has delivered a message on this connection since the last poll.
+    /// When the most recently opened stream on this connection was opened. Only streams that have delivered a message since the last call
+    /// to `Traffic::take` count.
     pub(crate) newest_stream: Instant,
 }
 
-/// Records which connections have received messages since the last call to `take`.
+/// Records which connections have received messages since the last call to `take`. A recent message shows that a connection is alive, so
+/// its pings can be suspended.
 ///
-/// A recent message proves that a connection works, so it needs no pings. The connection with the most recently opened stream is taken to
-/// be the one that the peer currently sends on.
+/// Each record also says when the peer opened the stream that the messages came on. The peer opens a new stream when it moves to another
+/// connection. Such a move suggests that the old connection is broken, so this node pings the old connection again before relying on it.
 #[derive(Clone, Default)]
 pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
 

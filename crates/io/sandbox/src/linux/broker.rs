@@ -188,8 +188,8 @@ impl Broker<'_> {
     }
 }
 
-/// Returns the rights that allow opening a file with `flags`. Any one of them is enough. An empty list means that these flags are never
-/// allowed.
+/// Returns each `Right` that lets the sandboxed process open a path with `flags`. The process needs only one of these rights on the path.
+/// An empty list means that the flags are never allowed.
 fn rights_to_open(flags: OFlags) -> &'static [Right] {
     let uses_only = |allowed: OFlags| allowed.contains(flags);
     let is_appending = flags.contains(OFlags::WRONLY | OFlags::APPEND);
@@ -204,8 +204,10 @@ fn rights_to_open(flags: OFlags) -> &'static [Right] {
     }
 }
 
-/// Opens a file in non-blocking mode, and then sets the requested flags. In blocking mode, a named pipe could stall the broker until
-/// someone opens the pipe's other end.
+/// Opens a file on behalf of the sandboxed process, without blocking on a named pipe.
+///
+/// Opening a named pipe normally blocks until someone opens its other end, which would stall this thread. So the file is always opened with
+/// `O_NONBLOCK`. That flag is then cleared again, unless `flags` includes it.
 fn open(path: &Path, flags: OFlags, mode: u32) -> Result<OwnedFd, Errno> {
     let broker_flags = OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK;
     let file = fs::open(path, flags | broker_flags, Mode::from_raw_mode(mode & FILE_MODES))?;

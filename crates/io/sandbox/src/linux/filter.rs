@@ -1,9 +1,10 @@
-//! The seccomp filter. It allows the system calls that a node needs, and traps the rest: the kernel runs the `SIGSYS` handler instead of
-//! the call. The handler forwards file operations to the broker, an unsandboxed process that checks and performs them, and makes most other
-//! calls fail. Starting a process is forbidden.
+//! The seccomp filter, which allows the system calls that a node needs and traps the rest. For a trapped call, the kernel runs the `SIGSYS`
+//! handler instead. The handler forwards file operations to the broker, an unsandboxed process that checks and performs them. Most other
+//! trapped calls fail, including any attempt to start a process.
 //!
-//! The filter also traps `truncate`, `chmod`, `chown`, connections to named Unix sockets, and signals to other processes. It does so on
-//! every kernel, because Landlock restricts only some of these before Linux 7.1.
+//! The allowed calls deliberately exclude `truncate`, `chmod`, `chown`, connections to named Unix sockets, and signals to other processes.
+//! Before Linux 7.1, Landlock restricts only some of these operations. So the filter does not rely on Landlock for any of them, whatever
+//! the kernel version.
 
 use std::collections::BTreeMap;
 use std::io;

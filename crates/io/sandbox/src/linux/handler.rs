@@ -23,7 +23,7 @@ use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MO
 /// The `si_code` of a signal that a seccomp filter has raised (`SYS_SECCOMP`).
 const FROM_FILTER: c_int = 1;
 
-/// The descriptors that the signal handler needs.
+/// The file descriptors with which the `SIGSYS` handler emulates the file operations that the seccomp filter has trapped.
 struct Descriptors {
     working_directory: OwnedFd,
     /// The socket to the broker, the unsandboxed process that checks and performs file operations for this one.
@@ -45,7 +45,8 @@ struct Trap {
     call: c_int,
 }
 
-/// Returns the numbers of the refused system calls, and clears the record of those calls.
+/// Returns the system calls that the sandbox has refused since this function was last called. Each is listed once, by its system call
+/// number.
 pub fn take_refused_calls() -> Vec<u32> {
     let mut calls = Vec::new();
     for (word_index, word) in (0..).zip(&REFUSED) {
@@ -123,7 +124,10 @@ fn newer_form(call: c_long, arguments: [usize; 4]) -> (c_long, [usize; 4]) {
 /// The number of the `renameat` system call, which the `libc` crate lacks for some targets.
 const RENAME_AT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
-/// Emulates a trapped system call, and returns its result. `mask` becomes the thread's signal mask when the handler returns.
+/// Emulates a trapped system call, and returns its result.
+///
+/// `mask` holds the thread's saved signal mask, which the kernel restores when the signal handler returns. To emulate `rt_sigprocmask`,
+/// this function reads and updates `mask`. Other calls leave it unchanged.
 ///
 /// # Safety
 /// The pointers and descriptors among the arguments must be valid for the system call.

@@ -19,7 +19,7 @@ use rustix::net::{
 pub(super) const OPEN: u32 = 1;
 /// The operation code with which the sandboxed process asks to delete a file. The request carries the path.
 pub(super) const DELETE: u32 = 2;
-/// Renames the request's first path to its second path.
+/// The operation code with which the sandboxed process asks to rename a file. The request carries the old path, followed by the new path.
 pub(super) const RENAME: u32 = 3;
 /// The operation code with which the sandboxed process asks to create a directory. The request carries the path and the mode.
 pub(super) const MAKE_DIRECTORY: u32 = 4;

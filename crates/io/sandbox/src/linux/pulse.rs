@@ -1,11 +1,12 @@
-//! Suspends a confined process while its parent is suspended, for example by Ctrl-Z. Otherwise the confined process would still appear
-//! healthy.
+//! Suspends a sandboxed process while its parent is suspended, for example by Ctrl-Z. Otherwise the sandboxed process would keep running,
+//! and the node would look healthy from outside.
 //!
-//! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A dedicated thread waits for the pulse, and suspends the
-//! process if the pulse stops. The next `SIGCONT` resumes the process.
+//! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. A watchdog thread waits for the pulse, and suspends the process
+//! if the pulse stops. The next `SIGCONT` resumes the process.
 //!
-//! The dedicated thread must not allocate. `malloc` sometimes opens a file, and the parent handles that system call. If the parent is
-//! suspended, another thread can get stuck in `malloc` while holding the allocator's lock.
+//! The watchdog thread must not allocate. `malloc` sometimes opens a file, and the sandbox forwards file operations to the parent. While
+//! the parent is suspended, another thread can thus get stuck in `malloc`, holding the allocator's lock. A watchdog that allocated would
+//! wait for that lock, and never suspend the process.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -33,11 +34,10 @@ fn sigcont_only() -> libc::sigset_t {
     }
 }
 
-/// Blocks `SIGCONT` in this thread and in the threads that it later spawns, so that the signal stays pending until the watchdog thread
-/// takes it.
+/// Blocks `SIGCONT` in this thread and in the threads that it later spawns.
 ///
-/// The parent process sends `SIGCONT` as a heartbeat (the *pulse*). If the parent is suspended, for example by Ctrl-Z, the watchdog
-/// suspends this process too, so that it does not appear healthy.
+/// The parent process sends `SIGCONT` as a heartbeat (the *pulse*), and a watchdog thread suspends this process when the pulse stops.
+/// Blocking the signal keeps each pulse pending until the watchdog takes it.
 pub(super) fn block_pulse_signal() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &sigcont_only(), null_mut()) } {

@@ -90,9 +90,13 @@ impl Experience {
         self.responses.insert(kind, shown);
     }
 
-    /// Returns the remote signer's Gloas support, based on `probed` and on the Gloas messages that it has really signed. `probed` is the
-    /// result of sending it dummy requests for a key that no signer holds. Real signatures prove support even if the signer rejects those
-    /// dummy requests.
+    /// Returns the remote signer's Gloas support: the probe's result, `probed`, corrected by what the signer has really signed.
+    ///
+    /// The probe asks for signatures with a key that does not exist, and a signer that understands a request responds with 404. A signer
+    /// might reject the probe and still sign real Gloas messages. So a kind of message that the signer has signed for a duty counts as
+    /// supported, even if the probe was rejected. A passed probe needs no such evidence.
+    ///
+    /// If the signer rejects a probe after passing an earlier one, the signer has changed, so its earlier signatures no longer count.
     fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
         let is_rejected = matches!(
             probed,
@@ -121,8 +125,10 @@ impl RemoteSigner {
         self.gloas.lock().weigh(tested)
     }
 
-    /// Returns, for each kind of Gloas message, whether the signer signed the latest request for a duty, or rejected it as unsupported or
-    /// too large. Covers only the requests since the previous call, and omits the dummy requests sent by `test_gloas`.
+    /// Returns the latest outcome of a real signing request for each kind of Gloas message: signed, rejected as unsupported, or rejected as
+    /// too large. Other failures are ignored, as are the probes that `test_gloas` sends.
+    ///
+    /// Covers only the requests since the previous call.
     pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
         std::mem::take(&mut self.gloas.lock().responses)
     }
@@ -187,8 +193,13 @@ const fn infinity_key() -> PublicKeyBytes {
     PublicKeyBytes(bytes)
 }
 
-/// Returns the dummy messages that test a signer's Gloas support. The first is a control: a RANDAO reveal, which exists in every fork. If
-/// the signer rejects even that, the cause is the invalid test key and not Gloas.
+/// Returns the dummy messages that test whether a signer supports Gloas.
+///
+/// The messages are sent with a public key that no signer can hold, so nothing gets signed. A signer that understands a message responds
+/// with 404, "unknown key". Certain other errors count as a lack of support.
+///
+/// But the key is not a valid BLS key, and a signer may reject every request for that reason. So the first message is a RANDAO reveal,
+/// which exists in every fork. If even that message gets no 404, the test is inconclusive.
 fn samples(spec: &Spec, epoch: Epoch) -> [Message; 7] {
     let slot = spec.first_slot(epoch);
     let validator = ValidatorIndex(0);

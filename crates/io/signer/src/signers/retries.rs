@@ -48,8 +48,8 @@ pub(super) struct Delays {
     /// Wakes the task that is waiting for the signature when the signer's response is overdue, so that it can try another signer in
     /// parallel.
     pub(super) overdue: Notify,
-    /// Wakes the task that is waiting for the signature when a request to the signer has failed and will be retried, so that it can try
-    /// another signer meanwhile.
+    /// Notified when a request to this signer has failed and will be retried. The task that needs the signature can then try another
+    /// signer, instead of only waiting for the retry.
     pub(super) failed: Notify,
 }
 

@@ -81,7 +81,10 @@ impl FromStr for IndexOrAll {
     }
 }
 
-/// Strips any of `words`, and a `#`, from the start of `text`. Phalanx's output puts such labels before a number, and users may copy them.
+/// Strips a label from the start of `text`: first one of `words`, then any `#`. Both parts are optional. For example, with the word
+/// `operator`, both `operator #2` and `#2` become `2`.
+///
+/// Phalanx prints numbers with such labels, and users may paste a label along with the number.
 fn after<'a>(words: &[&str], text: &'a str) -> &'a str {
     let rest = words.iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
     rest.trim_start().trim_start_matches('#')

@@ -31,8 +31,10 @@ pub(crate) fn service(text: &str) -> Result<Url, String> {
     if is_cut(url.fragment()) || is_cut(url.query()) { Err(ESCAPES.to_owned()) } else { Ok(url) }
 }
 
-/// Adds a scheme to a bare `HOST:PORT`, a form that other clients accept. With a path or a password, the scheme must be explicit, because a
-/// wrong guess would send a secret unencrypted.
+/// Turns a bare `HOST:PORT`, which other clients accept, into a URL. The scheme is `https` for port 443, and `http` for any other port.
+///
+/// Any other text is returned unchanged. In particular, no scheme is guessed for an address with a path or a password, because a wrong
+/// guess would send a secret unencrypted.
 pub(crate) fn with_scheme(text: &str) -> Cow<'_, str> {
     let (host, port) = text.trim_end_matches('/').rsplit_once(':').unwrap_or_default();
     let is_host = url::Host::parse(host).is_ok() && !["http", "https"].contains(&host);

@@ -16,10 +16,10 @@ pub(crate) struct PathToWrite(PathBuf);
 impl PathToWrite {
     /// Returns the path for a new output file. Fails if the file already exists, or its directory does not.
     ///
-    /// `named` is the path that the user gave. If it is a directory, the file is placed there under the default name `usual`. If it is
-    /// `None`, the file is `usual` in the current directory.
+    /// `named` is the path that the user gave, and `usual` is the default file name. The default name is used if `named` is a directory, or
+    /// in the current directory if `named` is `None`.
     ///
-    /// `place` completes the error hint "give another path", as in "with --output".
+    /// `place` is text for the end of the error hint, and says how to pass another path. An example is "with --output".
     pub(crate) fn new_file(named: Option<&PathToWrite>, usual: &str, place: &str) -> anyhow::Result<PathBuf> {
         let is_directory = |path: &Path| path.is_dir() || path.as_os_str().as_bytes().ends_with(b"/");
         let path = match named {

@@ -20,7 +20,10 @@ pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> Builder
     BuilderList { timestamp: unix_now().max(after_present), builders }
 }
 
-/// Describes the change from the `present` list to the `new` one.
+/// Builds the text that an operator reads before approving the `new` builder list: the differences from `present`, notes on the effects,
+/// and warnings about trusted builders.
+///
+/// Fails if two builders in `new` share a public key but have different trust limits.
 pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result<Review> {
     require_one_trust_for_each_key(new)?;
     let lines = suggestion::builders(present, new);
@@ -38,11 +41,11 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
-/// Fails if two builders share a public key but have different values of `trusted_gwei`. That limit caps how much of a builder's promised
-/// but unenforced payment counts towards its bid.
+/// Fails if two builders share a public key but have different values of `trusted_gwei`. That value is the largest payment that the cluster
+/// accepts on a builder's promise alone.
 ///
-/// A bid identifies its builder only by key, so the higher limit would apply to both builders. Operators would then approve a higher limit
-/// for one builder than the approval prompt shows.
+/// A bid identifies its builder only by key, and a node attributes the bid to the most trusted builder with that key. So both builders
+/// would get the higher limit, although the operators approved a lower limit for one of them.
 fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
     for first in &list.builders {
         for second in &list.builders {

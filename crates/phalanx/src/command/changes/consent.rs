@@ -419,11 +419,11 @@ impl CheckedChange {
         Ok(())
     }
 
-    /// Stores this operator's consent to the suggested cluster change in `entry`, after they have confirmed it.
+    /// Signs and stores this operator's approval of the cluster change in `entry`, with the partial signatures for any exits or builder
+    /// registrations in the change. Call this only after the operator has confirmed the change. No approval is stored if the operator has
+    /// no say in this change.
     ///
-    /// - If this operator is starting the change now, `new_suggestion` is the signed message that suggests it, and is stored.
-    /// - If this operator is among those who may approve the change, a signed approval is stored. It comes with the partial signatures for
-    ///   any exits or builder registrations in the change.
+    /// If the operator is also the one proposing the change, pass the signed proposal as `new_suggestion`. The proposal is then stored too.
     fn sign_and_store(
         &self,
         pending_changes: &mut PendingChanges<'_>,
@@ -532,7 +532,11 @@ fn signer(
     Ok(signer)
 }
 
-/// Checks that this node can take part in a ceremony. Without this check, the ceremony could fail after all other operators have approved.
+/// Checks that this node can take part in the key ceremony for a cluster change. Without this check, the ceremony could fail after all
+/// other operators have approved.
+///
+/// The node needs all its key shares in local keystores, and must be able to replace its cluster lock and keystores. The shares must not be
+/// set to expire. After a restore from backup, the shares must also have been confirmed as current.
 fn require_ready_for_ceremony(
     pending_changes: &PendingChanges<'_>,
     Approver { node, signing, .. }: &Approver,

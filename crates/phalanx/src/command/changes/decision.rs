@@ -58,9 +58,10 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     Ok(ExitCode::SUCCESS)
 }
 
-/// Validates and returns the suggested cluster changes that await this operator's approval and pass the `is_meant` filter.
+/// Returns the suggested cluster changes that await this operator's approval and that `is_meant` selects, for example by ID. Each goes
+/// through the checks that precede an approval. If one change fails those checks, the whole call fails.
 ///
-/// The filter is called for every change that the node knows, including those that do not await approval.
+/// `is_meant` also sees the changes that do not await approval, so that the caller can tell which IDs the node does not know at all.
 pub(in crate::command) fn waiting<'a>(
     approver: &'a Approver,
     is_meant: &mut dyn FnMut(&Entry) -> bool,

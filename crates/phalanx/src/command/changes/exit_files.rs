@@ -197,8 +197,10 @@ fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     pending_changes.pool().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
-/// Fails if `earlier`, this operator's pending request for pre-signed exits, covers validators outside `wanted`. The command resumes that
-/// request, so it would otherwise write signed exits for validators that the operator did not select this time.
+/// Fails if `earlier`, this operator's pending request for pre-signed exits, covers a validator outside `wanted`.
+///
+/// `phalanx suggest exit-files` resumes a pending request instead of making a new one. Without this check, the command would write signed
+/// exits for validators that the operator did not select this time.
 fn require_same_request(
     pending_changes: &PendingChanges<'_>,
     earlier: &Entry,
@@ -275,8 +277,11 @@ fn combine(
     ))
 }
 
-/// Records that this operator holds pre-signed exit files for the validators in `held`, including files written by an earlier release. The
-/// node keeps this record to show who may be able to exit each validator.
+/// Records that this operator holds pre-signed exit files for the validators in `held`. The node keeps this record to show who may be able
+/// to exit each validator.
+///
+/// `held` should cover the files that already existed too, because an earlier release of Phalanx may have written them without recording
+/// them.
 fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
     let mut exits = Vec::new();
     for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {
@@ -285,10 +290,12 @@ fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, 
     exit::record::note(pending_changes.node, Holder::Operator(pending_changes.key.public_key()), &exits);
 }
 
-/// Tells the peers that `entry`, this operator's request for pre-signed exits, is complete. Call this after the exits have been written to
-/// files.
+/// Tells the peers that `entry`, this operator's request for pre-signed exit files, is complete. Call this only after the files have been
+/// written.
 ///
-/// The signal is this operator's own encrypted partial signatures, which are held back until this call.
+/// Peers close such a request as soon as they get the requester's own partial signatures. Until now, this operator's signatures have only
+/// been used locally, to combine the exits. This function releases them to the peers. The signatures are encrypted so that no peer can read
+/// them, and serve only as a signal.
 fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Result<()> {
     let own = pending_changes.stored.held_signatures(entry.id)?;
     let _claim = pending_changes.claim()?;

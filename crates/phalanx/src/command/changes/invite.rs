@@ -55,11 +55,12 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
 }
 
-/// An invitation for a new operator that is still open: this operator's running node is waiting for the new operator to connect with it.
+/// An open invitation to join the cluster. This operator's node is running, and waits for the invited operator to connect.
 pub(in crate::command) struct Invited<'a> {
     pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,
-    /// The cluster change that this invitation should lead to. It has a placeholder for the joining operator, who is not known yet.
+    /// A template of the cluster change that will admit the joining operator, with a placeholder for that operator. The real change, which
+    /// the node reports later, is checked against this template.
     example: reconfiguration::Content,
 }
 
@@ -129,8 +130,8 @@ impl<'a> Invited<'a> {
 
 /// Returns the invitation that this node has already issued for a joining operator, if it is still usable.
 ///
-/// `replaces` is the position of the operator to replace, or `None` to add an operator. Fails if the existing invitation was issued for a
-/// different value, because a node has one invitation at a time.
+/// `replaces` is the position of the operator to replace, or `None` to add an operator. A node has one invitation at a time, so this fails
+/// if the existing invitation has a different `replaces`.
 fn waiting(
     pending_changes: &PendingChanges<'_>,
     replaces: Option<u8>,

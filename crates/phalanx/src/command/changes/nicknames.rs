@@ -6,7 +6,8 @@ use cluster::OperatorName;
 /// The nicknames of one cluster's operators.
 #[derive(Clone, Debug, Default)]
 pub(in crate::command) struct Nicknames {
-    /// The node's label for each operator, such as `operator 2 (anna, iron-horse)`.
+    /// Each operator's display name, in operator order. In `operator 2 (anna, iron-horse)`, `anna` is the nickname that the operator chose,
+    /// and `iron-horse` is the peer name used in logs and metrics.
     labels: Vec<String>,
 }
 

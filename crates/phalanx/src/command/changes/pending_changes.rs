@@ -36,8 +36,10 @@ const DIGITS: (usize, usize) = (4, 8);
 const NOT_RUNNING: &str =
     "Your node is not running, so it cannot send or receive suggestions and approvals. Start the node";
 
-/// Reads the builder list and registrations currently in effect from the node's files. The result lists no exiting validators, because only
-/// the running node knows them.
+/// Reads the builder list and the builder registrations that are currently in effect from the node's files. They show whether a suggested
+/// change has become obsolete.
+///
+/// The result's `leaving` field stays empty, because only the running node knows which validators are exiting.
 fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
 
@@ -169,11 +171,10 @@ impl<'a> PendingChanges<'a> {
         )
     }
 
-    /// Fails if a completed cluster change has already produced a new cluster lock. The new lock cancels all other changes that were
-    /// suggested under the current one, including `content`.
+    /// Fails if it is too late to suggest or approve the cluster change `content`, because the node's cluster lock is about to be replaced.
+    /// Once a change has produced a new lock, all remaining changes under the current lock are cancelled.
     ///
-    /// The exception is a `content` that publishes voluntary exits. It always passes, because an exit is valid whether old or new key
-    /// shares sign it.
+    /// A change that publishes voluntary exits always passes, because an exit is valid whether old or new key shares sign it.
     pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
         if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }

@@ -87,7 +87,10 @@ pub(super) fn is_open(entry: &Entry) -> bool {
     matches!(entry.state(unix_now()), State::Open | State::Agreed)
 }
 
-/// Formats a table with two lines per suggestion. Suggestions with the same short ID are shown with their full IDs.
+/// Formats a list of suggested cluster changes. Each gets one line with its ID, title and author, and one line with its state. A third line
+/// gives the command to run if the change needs this operator's approval.
+///
+/// An ID is shown in full if another change has the same short ID.
 pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
     let now = unix_now();
     let all = pool.entries();

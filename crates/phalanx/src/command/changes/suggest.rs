@@ -76,8 +76,12 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
     }
 }
 
-/// Prepares the cluster change in `content` for this operator to approve. If the operator has already suggested or approved the same
-/// change, returns the next step for that earlier request instead of creating a duplicate.
+/// Prepares a suggestion of the cluster change `content` for this operator to confirm. Nothing is stored or sent yet.
+///
+/// A new suggestion must be valid, must not conflict with a pending change, and must pass `check`.
+///
+/// If the operator has already suggested or approved the same change, the result describes the existing suggestion instead. That suggestion
+/// may need this operator's approval, be waiting for others, or be done.
 fn submit_unless_repeated<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,

@@ -66,8 +66,8 @@ fn problems(findings: &[Finding]) -> Vec<&Finding> {
     findings.iter().filter(is_shown).collect()
 }
 
-/// Returns a short summary for each topic of `phalanx check`, such as keys or peers. The topic's row in the output shows it if the topic
-/// has no problem.
+/// Returns a short summary for each topic of `phalanx check`, such as keys or peers. The output shows the summary for a topic that has no
+/// problems.
 fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     let mut briefs: BTreeMap<Topic, Vec<&str>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| !finding.brief.is_empty()) {
@@ -76,11 +76,11 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     briefs.into_iter().map(|(topic, parts)| (topic, parts.join(", ")))
 }
 
-/// Formats a finding as `Label: message`. Omits the label if it would only repeat the topic, such as "Keys", that starts the same output
-/// line.
+/// Formats a finding as `Label: message`, where the label is normally the capitalised `finding.title`. The label is omitted where it adds
+/// nothing to the row's heading, such as "Keys".
 ///
-/// The label is normally `finding.title`, capitalised. Some titles are mapped to clearer labels here, because renaming them would change
-/// the `subject` field of the JSON output.
+/// Some titles get a clearer label here, such as "Sandbox" for `confinement`. The titles themselves cannot be renamed, because they appear
+/// in the JSON output as `subject`.
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"

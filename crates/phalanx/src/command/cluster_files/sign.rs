@@ -118,10 +118,10 @@ fn sign_with(
     Ok(signed)
 }
 
-/// Adds hex-encoded wallet signatures to the cluster definition. Each signature field there expects a given wallet to sign a given message,
-/// so a signature goes into every field for which it verifies.
+/// Adds hex-encoded wallet signatures to the cluster definition, and returns the signature fields that were filled.
 ///
-/// Returns the fields that were filled. Fails if a signature matches none.
+/// The signatures are unlabelled, so each goes into every field for which it verifies. Fails if a signature verifies for no field. The
+/// signatures before it then remain in `definition`.
 async fn put_in(
     definition: &mut Definition,
     verifier: &WalletVerifier,

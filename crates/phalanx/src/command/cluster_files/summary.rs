@@ -137,7 +137,8 @@ pub(in crate::command) fn recipients(definition: &Definition) -> String {
     format!("{}\n{}", listed(["Fee recipient", "Fee recipients"], fees), withdrawal_addresses(definition))
 }
 
-/// All withdrawal addresses of a definition.
+/// Formats a cluster definition's withdrawal addresses for display. After a heading, each distinct address gets one line with its number of
+/// validators.
 pub(in crate::command) fn withdrawal_addresses(definition: &Definition) -> String {
     stakes(counted(definition, |addresses| &addresses.withdrawal))
 }

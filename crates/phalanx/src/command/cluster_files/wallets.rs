@@ -62,8 +62,11 @@ impl WalletVerifier {
     }
 }
 
-/// Checks that a cluster definition has valid wallet signatures from its operators and its creator, as far as it requires them. Either all
-/// operators must have signed, or none.
+/// Checks the wallet signatures of a cluster definition's operators and creator.
+///
+/// If one operator has signed, all operators and the creator must have valid signatures. A definition that no operator has signed is also
+/// accepted. In that case the creator's signature is checked only if the definition has a creator's address or signature. Old definition
+/// formats lack some or all of these signatures.
 pub(in crate::command) async fn require_signed(
     definition: &Definition,
     wallets: &Wallets,

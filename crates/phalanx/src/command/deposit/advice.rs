@@ -56,8 +56,10 @@ pub(in crate::command) fn with_lido_warning(definition: &Definition, text: Strin
     }
 }
 
-/// Deletes the files that Phalanx last wrote for the deposits that were still missing. Those deposits may have been made since, so reusing
-/// the files could deposit twice.
+/// Deletes the `remaining-deposits` directory in the data directory `data`.
+///
+/// An earlier check of the chain may have written deposit files there, for the validators that were unfunded at the time. Someone may have
+/// funded those validators since, so using the files again could deposit twice.
 pub(in crate::command) fn remove_remaining(data: &Path) {
     // Mostly there are none.
     let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
@@ -175,11 +177,12 @@ fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
     advised.as_ref().is_ok_and(Advice::needs_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
-/// Returns a warning not to deposit until every operator has backed up their key shares. The warning replaces the deposit instructions.
-/// `lacking` lists the operators who report that they have no backup.
+/// Returns a warning not to deposit until every operator has backed up their key shares. The caller shows the warning in place of the
+/// deposit instructions. `lacking` lists the operators who report that they have no backup.
 ///
-/// Returns `None` if `lacking` is empty, if no deposit is needed, or if `advised` is an error. The exception is `Blocker::NoDeposit` (the
-/// deposit data is missing), which still gets the warning.
+/// Returns `None` if `lacking` is empty, or if `advised` would not lead the user to send ETH. Two results lead there: advice that a payment
+/// is needed, and `Blocker::NoDeposit`. That blocker means that the cluster lock lacks the signed deposit data, so the user is told to
+/// create the data and then deposit.
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],
@@ -249,7 +252,8 @@ fn unreported_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
     nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Unreported).map(line).collect()
 }
 
-/// Returns a caveat if some beacon nodes had problems, so that the user does not assume that all of them confirmed the advice.
+/// Returns a caveat for the deposit instructions, which says that not all beacon nodes confirmed them. `problems` lists what went wrong,
+/// such as a failed request or a stale head. Returns `None` if there are no problems.
 fn problems_text(problems: &[String]) -> Option<String> {
     if problems.is_empty() {
         return None;
@@ -260,8 +264,11 @@ fn problems_text(problems: &[String]) -> Option<String> {
     ))
 }
 
-/// Returns the instructions to print when a validator needs a deposit, but `cluster-lock.json` has no valid deposit data for it. Use this
-/// only if nothing else prevents the deposit.
+/// Returns the instructions for when a validator needs a deposit, but `cluster-lock.json` has no valid deposit data for it. Any `problems`
+/// with individual beacon nodes are added as a caveat.
+///
+/// The text tells the user to create and send new deposits. So call this function only if the missing data is the sole reason not to
+/// deposit.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {
@@ -431,7 +438,10 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
     )
 }
 
-/// Explains why nobody should deposit now, and what to do. `problems` lists beacon node problems.
+/// Returns the message that tells the user not to fund the validators now. It explains `blocker`, the reason, such as that no beacon node
+/// is synced, and says what to do.
+///
+/// `problems` lists what went wrong when querying the beacon nodes. The message quotes them where they matter.
 pub(in crate::command) fn blocker_text(
     blocker: &Blocker,
     lock: &Lock,

@@ -41,10 +41,13 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the notes to show before the user submits the deposit files: the withdrawal addresses, and any warnings about them.
+/// Returns the notes to show before the user submits the deposit files: the withdrawal addresses, any warnings about them, and how to
+/// deposit.
 ///
-/// This command does not look for earlier deposits on chain, so the notes refer the user to `phalanx deposit check`. That advice is omitted
-/// if all validators withdraw to a Lido vault, because the user must then not deposit at all.
+/// This command does not look for earlier deposits on chain, so the notes tell the user to run `phalanx deposit check` first.
+///
+/// Lido funds its own validators, and anyone else who deposits for them loses the ETH. So if all validators withdraw to a Lido vault, the
+/// notes warn against depositing and give no instructions.
 fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     let signed: BTreeSet<_> =
         deposits.iter().map(|deposit| (deposit.pubkey, deposit.withdrawal_credentials)).collect();

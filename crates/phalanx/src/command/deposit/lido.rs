@@ -17,9 +17,12 @@ pub(super) struct Split {
     pub(super) to_upload: usize,
     /// The deposit data to upload to Lido. These are the cluster lock's entries for the Lido validators that have no deposit yet.
     pub(super) uploads: Vec<DepositData>,
-    /// Validators that withdraw to a Lido vault, but that Lido will not fund. Either an earlier deposit was too small, or the address is
-    /// the wrong vault: Lido's rewards vault, or a vault on another network. The user must not fund or top them up either, because the ETH
-    /// would not come back.
+    /// Validators that have a Lido withdrawal address, but that Lido will not fund. There are two causes:
+    ///
+    /// - The validator already has a partial deposit. Lido accepts only unused keys.
+    /// - The address is the wrong one: Lido's rewards vault instead of its withdrawal vault, or a vault on another network.
+    ///
+    /// The user must not deposit for these validators either, because withdrawals would go to the vault and not back to the user.
     pub(super) stranded: Vec<GroupKey>,
 }
 
@@ -61,8 +64,8 @@ impl Split {
         }
     }
 
-    /// Returns true if the user still has something to do: make a deposit, or upload a validator's deposit data to Lido so that Lido funds
-    /// it.
+    /// Returns true if some validator is waiting for the user to get it funded. Either the user has to make a deposit, or has to upload the
+    /// deposit data to Lido so that Lido makes the deposit.
     pub(super) fn has_next_step(&self) -> bool {
         self.own.needs_payment() || self.to_upload > 0
     }

@@ -19,7 +19,7 @@ pub(super) fn complete(arguments: &mut Devnet) {
     }
 }
 
-/// Returns the demo's closing text: what the run with `dead` killed nodes showed, and what to type next.
+/// Returns the demo's closing text: what the run showed, and what to type next. `dead` is the number of nodes that the demo killed.
 pub(super) fn closing_words(report: &Report, dead: usize) -> String {
     // Whoever has typed `cargo run` has not installed the program.
     let program = if std::env::var_os("CARGO").is_some() { "cargo run --" } else { "phalanx" };

@@ -47,8 +47,8 @@ fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::
     Ok(())
 }
 
-/// Copies the file that records who may hold signatures of voluntary exits, such as an operator with pre-signed exits, from the `old` data
-/// directory to the `new` one. Those signatures stay valid after the key shares are replaced.
+/// Copies the record of who has been given signatures of voluntary exits from the `old` data directory to the `new` one. The signatures
+/// stay valid after the key shares are replaced, so their holders may still be able to exit the validators.
 fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let record = exit_record::read(old)?;
     Ok(exit_record::add(new, &record)?)

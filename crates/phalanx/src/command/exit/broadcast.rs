@@ -125,7 +125,8 @@ fn all_or_none(
     ))
 }
 
-/// Checks a complete exit from a file, and finds its validator.
+/// Verifies an exit that was read from `path`, and returns it with its validator's public key. Fails unless the validator is in this
+/// cluster, and the exit has the validator's full signature for this network. A key share's partial signature does not pass.
 fn verify(
     chain: &ChainView,
     keys: &KeyTable,

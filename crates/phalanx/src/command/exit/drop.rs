@@ -1,5 +1,5 @@
-//! `phalanx exit drop`: deletes the voluntary exits that this node has stored for the given validators, and stops it from publishing any
-//! that it obtains later.
+//! `phalanx exit drop`: deletes the voluntary exits that this node has stored for the given validators. The node then publishes no exit for
+//! those validators until the operator signs or approves one again.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;

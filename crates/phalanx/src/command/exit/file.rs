@@ -16,8 +16,8 @@ use crate::errors::Help;
 /// The maximum size of an exit file, enough for a list with the exits of 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The error message for a fully signed exit that was found in a directory. The operator may be keeping that exit for later, so it is only
-/// published if its file is named explicitly.
+/// The reason shown when a fully signed exit in the `--from-dir` directory is not used. The operator may be keeping that exit for later. So
+/// `phalanx exit broadcast` publishes a fully signed exit only if `--from` names its file.
 const KEPT_FOR_LATER: &str =
     "it is a fully signed exit; broadcast it with `phalanx exit broadcast --from FILE`";
 
@@ -68,8 +68,10 @@ impl PartialExit {
     }
 }
 
-/// Writes `exit-<validator>.json`. Only overwrites an unencrypted exit of the same validator, because an encrypted or unrelated file is
-/// there on purpose.
+/// Writes a fully signed exit to `exit-<validator>.json` in `directory`, and returns the file's path.
+///
+/// If the file exists, it is overwritten only if it holds an unencrypted exit of the same validator. Any other content is an error, because
+/// someone may have put it there on purpose, for example by encrypting the exit.
 pub(super) fn write_complete(
     directory: &Path,
     key: &cluster::GroupKey,

@@ -146,7 +146,8 @@ fn approvals(SuggestedExit { id, epoch, shares }: &SuggestedExit) -> Vec<Approva
     shares.iter().map(|&share_index| Approval { share_index, epoch: *epoch, suggestion: id.hex() }).collect()
 }
 
-/// Formats the signature count as `N of THRESHOLD`, or as `enough` if more operators than needed have signed.
+/// Formats how many operators have signed an exit. With a threshold of 3, two signers give `2 of 3`, three give `3 of 3`, and four give
+/// `enough`.
 fn progress(signers: usize, threshold: u64) -> String {
     if signers as u64 > threshold { "enough".to_owned() } else { format!("{signers} of {threshold}") }
 }

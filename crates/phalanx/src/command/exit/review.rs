@@ -52,8 +52,11 @@ pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<(
     Ok(())
 }
 
-/// Checks voluntary exits that another operator has proposed. Fails if an exit's epoch is in the future, or if this operator's beacon node
-/// does not confirm that its validator index belongs to its public key.
+/// Checks voluntary exits that another operator has proposed. Each exit comes with the public key of the validator that it claims to be
+/// for.
+///
+/// Fails if an exit's epoch is in the future. Also fails unless this operator's beacon node confirms that the public key has the validator
+/// index in the exit.
 pub(in crate::command) fn require_indices(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,

@@ -73,11 +73,12 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the operators' files of partially signed builder registrations, and verifies every signature.
+/// Reads the operators' files of partially signed builder registrations, and verifies every signature. Returns the partial signatures,
+/// grouped by registration.
 ///
-/// Also returns a timestamp per validator, for changes of the gas limit alone. Such a change copies the fee recipient from an earlier
-/// registration. That registration's timestamp lets the caller check whether the address has changed since. If the files give different
-/// timestamps, the earliest is returned.
+/// The second result is for changes of only the gas limit. Such a change copies each validator's fee recipient from an older registration,
+/// and the result has that registration's timestamp. If the files give different timestamps for a validator, the earliest is returned. The
+/// caller must check that no later registration has changed the fee recipient.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,

@@ -81,13 +81,14 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
     if old == new { format!("{old} (unchanged)") } else { format!("{old} → {new}") }
 }
 
-/// Rejects a gas limit change that would revert a validator's fee recipient to an old address.
+/// Fails if a gas limit change would revert a validator's fee recipient to an old address.
 ///
-/// A builder registration holds both values, so each of the new `messages` copies its fee recipient from an earlier registration. `as_of`
-/// has that registration's timestamp. The copied address is rejected in either of these cases:
+/// A builder registration holds both values. So each of the new `messages` copies its fee recipient from an earlier registration, whose
+/// timestamp is in `as_of`. The copied address is compared with two sources:
 ///
-/// - `holding`, the registrations on disk, has a newer one with a different address.
-/// - `paid` shows that the node uses a different address, from a change that is missing from `holding`.
+/// - `holding` has the registrations on disk. A registration dated after `as_of` must have the same address.
+/// - `paid` has the addresses that the running node uses. If `holding` does not know such an address, the copied address must match it.
+///   This catches a command that was given the wrong `--overrides-file`.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

@@ -15,8 +15,7 @@ pub(super) struct Holding {
     /// the operators' clocks may differ.
     pub(super) registrations: BTreeMap<GroupKey, ValidatorRegistration>,
     pub(super) file: PathBuf,
-    /// The validators listed in `file`, which overrides the cluster lock's fee recipients and gas limits, whether or not their entries are
-    /// valid.
+    /// The validators that have an entry, valid or not, in the overrides file `file`.
     named: BTreeSet<GroupKey>,
     /// The reasons why entries in `file`, the file of fee recipient and gas limit overrides, are ignored.
     problems: Vec<String>,
@@ -42,18 +41,22 @@ impl Holding {
         self.problems.iter().for_each(|problem| eprintln!("warning: {}: {problem}", self.file.display()));
     }
 
-    /// Returns the current builder registration of the validator that `registration` is for, according to the cluster lock and this node's
-    /// overrides file.
+    /// Looks up the builder registration that is currently in effect for a validator. The argument only supplies the validator's public
+    /// key.
+    ///
+    /// Returns `None` if neither the cluster lock nor this node's overrides file has a valid registration for that validator.
     pub(super) fn of(&self, registration: &ValidatorRegistration) -> Option<&ValidatorRegistration> {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// Finds the fee recipients that the running node uses, but that differ from those in the cluster lock and the overrides file
-    /// `self.file`. This happens if the node reads a different overrides file.
+    /// Returns the validators for which the running node uses a different fee recipient than `self` expects, each with the node's address.
+    /// `paid` is the node's record of the addresses that it uses.
     ///
-    /// `paid` is the node's record of the addresses that it uses. Returns each affected validator with its address from that record.
+    /// `self` expects the address from the overrides file `self.file`, or else from the cluster lock. A mismatch suggests that the node
+    /// reads a different overrides file.
     ///
-    /// If `self.file` is newer than the record, the validators in the file are skipped, because the node may not have reloaded it yet.
+    /// If `self.file` was modified after `paid` was written, the node may not have reloaded the file yet. The validators listed in the file
+    /// are then skipped.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
         let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
         let is_missing = |(key, address): &(GroupKey, Address)| {

@@ -23,10 +23,10 @@ use crate::arguments::values::GAS_LIMITS;
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// For each validator, the timestamp of the registration from which the fee recipient was copied. A node with a newer registration can
-    /// then detect that the copied address is outdated.
+    /// For a change of only the gas limit, the timestamp of each validator's previous builder registration. Empty for other changes.
     ///
-    /// Only a change of the gas limit alone copies fee recipients, so this is empty for other changes.
+    /// Such a change keeps the fee recipient by copying it from the previous registration. If a later registration has set another address,
+    /// the change would revert that address. The timestamp lets other operators detect this case and reject the change.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 

@@ -63,7 +63,8 @@ fn next_steps(lock: &Lock) -> String {
     )
 }
 
-/// Reads another operator's file of partial registrations, and returns the change that this operator should sign.
+/// Reads the builder registrations that another operator has signed with their key shares, so that this operator can sign the same fee
+/// recipients and gas limits. The signatures in the file are ignored. Fails if the file is for another network.
 fn change_from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
     let partial = PartialRegistrations::read(path)?;
     if partial.fork_version != lock.definition.fork_version {

@@ -36,10 +36,10 @@ const PASSWORD_FLAG: &str = "--password-file";
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 struct FleetFile {
     format: u64,
-    /// The text of `fleet.toml`.
+    /// The backed-up text of `fleet.toml`, the settings file that all of this operator's nodes share.
     settings: String,
-    /// The names of all clusters in which this operator's fleet has a node. Each value is the 1-based number from which that node's listen
-    /// ports are derived, or `None` if it has no ports assigned.
+    /// Maps the name of each cluster in the fleet to the port offset of this operator's node, or to `None` if the node has no ports
+    /// assigned. Offsets start at 1. For example, offset 7 stands for ports 21007, 22007 and 23007.
     clusters: BTreeMap<String, Option<u16>>,
 }
 

@@ -91,8 +91,9 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     Ok(outcome.code())
 }
 
-/// How far earlier runs of the same `phalanx fleet suggest` command got with a change to several clusters. The clusters' names are listed
-/// by their progress, such as change already suggested or change already made.
+/// The progress of a change that `phalanx fleet suggest` requests in several clusters, including the work of earlier runs of the same
+/// command. Each list names the clusters at one stage. For example, `suggested` has the clusters where the change is pending, and `changed`
+/// has those where it is done.
 #[derive(Default)]
 struct EarlierWork<'a> {
     new_files: usize,
@@ -107,11 +108,12 @@ struct EarlierWork<'a> {
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Records the progress of a change that the operator has requested in several clusters. `draft` is its state in the cluster called
-    /// `name`.
+    /// Sorts the cluster `name` by how far the requested change has got there. `draft` is the outcome of preparing the change in that
+    /// cluster.
     ///
-    /// If this operator still has to approve the change there, returns it as the only element. Otherwise returns an empty list, and records
-    /// that cluster as already changed or as waiting for other operators.
+    /// - If the change needs this operator's approval, returns the suggestion to approve, as a list of one.
+    /// - If the change has already been suggested and is waiting, adds the cluster to `self.suggested`.
+    /// - If the change is done or would make no difference, adds the cluster to `self.changed`.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -125,11 +127,11 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Records how many files with pre-signed exits were written for the cluster `name`, and whether the remaining exits are waiting for
-    /// other operators' approval.
+    /// Records the outcome of collecting pre-signed exit files from the cluster `name`. `written` is the number of files just written.
+    /// `next` says what remains to be done for validators that still lack a file.
     ///
-    /// The cluster only signs such exits once its operators approve a request for them. Returns a list with the one request that still
-    /// needs this operator's approval, or an empty list if there is none.
+    /// If the remaining step is to ask the other operators to sign exits, returns that request for this operator to approve, as a list of
+    /// one. Otherwise returns an empty list.
     fn note_exit_files(
         &mut self,
         name: &'a str,

@@ -68,7 +68,8 @@ pub(super) fn at_once<C: Sync, T: Send>(
     done.into_inner().expect("no thread panics")
 }
 
-/// Runs `phalanx` for one node, with `input` as its standard input.
+/// Runs `phalanx` as a child process on one node's data directory, with the arguments `words` and with `input` on stdin. A non-zero exit
+/// status is not an error, so the caller must check it.
 pub(super) fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
     run_with(member, words, input, None, |_| {})
 }

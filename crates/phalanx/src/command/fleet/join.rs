@@ -18,8 +18,8 @@ use crate::command::up::until::{self, Until};
 use crate::fleet::Fleet;
 use crate::terminal;
 
-/// How many nodes concurrently compute their verification code, the fingerprint that operators compare before a new one joins. Each node
-/// needs 128 MiB for this.
+/// The maximum number of clusters for which `phalanx fleet join` computes the verification code at the same time. The operators compare
+/// this code (the "number") before they admit a new operator. Computing one code takes 128 MiB.
 const NUMBERS_AT_ONCE: usize = 4;
 
 pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow::Result<ExitCode> {

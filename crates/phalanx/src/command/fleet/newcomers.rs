@@ -46,8 +46,8 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
     Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
 }
 
-/// Parses the format that `write_invitations` produces: each line holds a cluster name and an invitation. Returns `None` for any other
-/// text. The first word is always the name, even if it looks like part of an invitation.
+/// Parses the exact format that `write_invitations` produces, and returns the invitations by cluster name. Each line has two words: the
+/// cluster's name, then the invitation. Returns `None` for any other text.
 fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -97,14 +97,18 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
     Ok(all)
 }
 
-/// Returns the last word, ignoring quotes and the `>` or `|` marks of quoted text.
+/// Returns the last word of `text`, to find the cluster name in front of a pasted invitation.
+///
+/// Quotation marks and backticks count as whitespace. So do `>` and `|`, which mark the quoted lines in a reply.
 fn last_word(text: &str) -> &str {
     let is_mark = |letter: char| letter.is_whitespace() || ">|`\"'".contains(letter);
     text.split(is_mark).rfind(|word| !word.is_empty()).unwrap_or_default()
 }
 
-/// Combines several clusters' verification codes, the fingerprints that operators compare before a new one joins, into one code. Their
-/// order does not matter. A single code is not hashed again, and no codes yield `None`.
+/// Combines the verification codes of several clusters into one. When an operator joins all those clusters, the operators then have only
+/// one code to compare.
+///
+/// The order of the codes does not matter. A single code is returned without being hashed again. Returns `None` if `numbers` is empty.
 pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String> {
     let numbers: BTreeSet<String> = numbers.into_iter().map(|number| number.replace('-', " ")).collect();
     match numbers.len() {
@@ -126,7 +130,11 @@ pub(super) fn comparison(number: &str, clusters: usize) -> String {
     )
 }
 
-/// Fails unless `given`, the verification code from `--number`, matches the computed code `number`.
+/// Fails unless the verification code that the user typed (`given`) matches the code that this command computed (`number`). Also fails if
+/// `number` is `None`.
+///
+/// Operators compare this code before a new operator joins, to detect that someone else has used an invitation. Case, spaces and
+/// punctuation are ignored.
 pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<()> {
     ensure!(
         number.is_some_and(|number| terminal::plain(number) == terminal::plain(given)),

@@ -1,5 +1,7 @@
-//! `phalanx fleet restart`: restarts this operator's nodes in several clusters, one at a time, through systemd. The command does not time
-//! the restarts, because a node that systemd stops waits for a gap between its duties.
+//! `phalanx fleet restart`: restarts this operator's nodes in several clusters, one at a time, through systemd.
+//!
+//! The command does not have to pick a good moment for each restart. When systemd tells a node to stop, the node itself waits for a gap
+//! between its duties.
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;

@@ -78,7 +78,8 @@ pub(super) fn without_counts(text: &str) -> String {
     kept.join(" ")
 }
 
-/// The reason why all `phalanx fleet` commands, which act on an operator's nodes in several clusters, skip one of those nodes.
+/// The reason why a node is unusable, so that every `phalanx fleet` command skips it. Either its directory is missing, or another node in
+/// the fleet has the same identity key.
 pub(super) struct Rejection {
     title: &'static str,
     pub(super) why: String,
@@ -168,7 +169,8 @@ pub(super) fn show_with_total(
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Returns the causes that several clusters share. They keep the order of the rows and their causes, so the worst comes first.
+/// Returns the problems (`Cause`) that affect more than one cluster, in the order in which they first appear in `rows`. The caller sorts
+/// `rows` with the worst cluster first, so that the worst problems come first too.
 fn shared_causes(rows: &[(String, Row)]) -> Vec<Shared<'_>> {
     let mut all: Vec<Shared<'_>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -224,8 +226,10 @@ fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
     parts.join("\n\n")
 }
 
-/// Formats a cluster's row of the result table. The first line includes the first problem that only this cluster has. Each further such
-/// problem gets its own line. Problems in `shared` appear only as footnote numbers.
+/// Formats one cluster's row in the table that a `phalanx fleet` command prints.
+///
+/// `shared` holds the problems that several clusters have. The row refers to those by footnote number. The cluster's other problems are
+/// written out: one on the row's first line, and the rest on a line each.
 fn lines_of(name: &str, row: &Row, shared: &[Shared<'_>], width: usize) -> Vec<String> {
     let level = match row.level {
         Level::Wrong => "FAIL",

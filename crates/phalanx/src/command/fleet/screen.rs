@@ -8,8 +8,8 @@ use cluster::words::count;
 use crate::command::changes::{Consequence, Summary};
 use crate::terminal;
 
-/// One entry in the summary that an operator reads before approving changes to several clusters at once. `meaning` describes one effect,
-/// such as a new fee recipient. `clusters` names the clusters that it applies to, so that it is shown only once.
+/// One effect of a change, such as a new fee recipient, with all the clusters in which the change has that effect. An operator who approves
+/// changes in several clusters then reads the description, `meaning`, once instead of once per cluster.
 struct Shared<'a> {
     meaning: &'a str,
     clusters: Vec<&'a str>,

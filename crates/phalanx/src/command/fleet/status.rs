@@ -144,7 +144,8 @@ impl Node {
     }
 }
 
-/// A node's status with its raw JSON, or a row that explains why there is none.
+/// The result of fetching a node's status. `Ok` holds the status, both parsed and as raw JSON. `Err` holds the node's row for the `phalanx
+/// fleet` table, which explains the failure.
 pub(super) type StatusResult = Result<(NodeStatus, serde_json::Value), Row>;
 
 fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>> {
@@ -232,7 +233,8 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
 }
 
-/// Returns a change's stage. Releases up to 0.6.0 report it only in the state text.
+/// Returns the stage of a suggested cluster change. A node that runs Phalanx 0.6.0 or earlier reports no stage, so the stage is then
+/// inferred from the human-readable text in `change.state`.
 fn stage_of(change: &Change) -> ChangeStage {
     match change.stage {
         ChangeStage::Other if change.state.ends_with("collect the files") => ChangeStage::Collection,

@@ -16,8 +16,10 @@ use crate::arguments::{KeysDropFormer, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Returns the directories of the keystores from before a cluster change. They are re-encrypted along with the current keystores, so that
-/// they do not keep a retired passphrase or unwanted password files.
+/// Returns the directories that hold old keystores from before a cluster change.
+///
+/// `phalanx keys` re-encrypts the old keystores along with the current ones. Otherwise the old keystores would keep a retired passphrase or
+/// unwanted password files.
 pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
@@ -25,8 +27,9 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     Ok(old_shares.filter(|directory| custody::has_keystores(directory)).collect())
 }
 
-/// Deletes the old key shares that are left over from before a cluster change, after prompting for confirmation. If this node is still in
-/// the cluster, it must have been backed up since that change.
+/// Deletes the old key shares that are left over from before a cluster change, after prompting for confirmation.
+///
+/// If the node is still in the cluster but has not been backed up since the change, this fails and deletes nothing.
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let data = arguments.node.data();

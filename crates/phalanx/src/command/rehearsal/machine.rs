@@ -53,8 +53,10 @@ pub(super) struct Machine {
     pub(super) beacon_node: SocketAddr,
     pub(super) peers: SocketAddr,
     pub(super) monitoring: SocketAddr,
-    /// The extra `phalanx up` arguments for a simulated operator who joins the cluster. At first this is the invitation, the secret string
-    /// needed to join. The confirmed verification code, a fingerprint that the operators compare, is added later.
+    /// The extra `phalanx up` arguments of a simulated operator who joins the cluster. Empty for the original operators.
+    ///
+    /// At first this holds only the invitation. With no terminal to prompt on, `phalanx up` then prints a verification code and exits. The
+    /// rehearsal appends `--accept-terms=CODE` to confirm the code, and starts the node again.
     pub(super) joining: Vec<String>,
     pub(super) node: Option<Process>,
 }

@@ -52,11 +52,10 @@ pub(super) struct Others {
     /// Messages about the simulated operators that have not been shown to the user yet, such as that one approved a change or that its node
     /// stopped.
     pub(super) updates: Vec<String>,
-    /// Messages that stand in for phone calls from the simulated operators. Each reads out the verification code, a fingerprint of the
-    /// cluster configuration that the user compares with their own.
+    /// Messages that simulate phone calls to the user. When a real operator joins a cluster, they read out a verification code, so that the
+    /// others can check that they see the same code. Each message does that for a simulated operator.
     ///
-    /// They are shown immediately, because the user may already be at a prompt that asks for the code. In contrast, `updates` are held
-    /// until the next prompt.
+    /// Show these messages immediately, because the user may already be at the prompt that asks for the code.
     pub(super) calls: Vec<String>,
 }
 

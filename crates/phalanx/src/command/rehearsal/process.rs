@@ -31,8 +31,10 @@ impl Drop for Process {
     }
 }
 
-/// Makes the kernel kill the child when this process dies, because no destructor runs after SIGKILL or a panic. The setting persists when a
-/// node restarts itself.
+/// Makes the kernel kill the child that `command` spawns when this process dies. A destructor is not enough, because none runs after
+/// SIGKILL or a panic.
+///
+/// The child may be a Phalanx node that restarts itself with `exec`. The kernel still kills the child after such a restart.
 #[cfg(target_os = "linux")]
 fn end_with_this_process(command: &mut Command) {
     use std::io::{Error, ErrorKind};

@@ -17,9 +17,11 @@ pub(crate) const CONFINED: &str = "--confined";
 pub(super) struct Greeting {
     /// The name of the command that started the node: `run` or `up`.
     pub(super) command: String,
-    /// The command line, with the settings from all sources merged in. It never contains a passphrase.
+    /// The command line that the child process parses to get its settings. Settings from environment variables and config files have been
+    /// turned into flags here. It never contains a passphrase.
     pub(super) words: Vec<OsString>,
-    /// The paths of files that the sandboxed process must never read. The only possible entry is the passphrase file.
+    /// Files that the sandbox must not let the child process read. The list holds the path of the keystore passphrase file if there is one,
+    /// and is otherwise empty.
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,

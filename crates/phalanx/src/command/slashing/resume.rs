@@ -82,13 +82,14 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores an archived cluster lock that adds validators, so that the node can switch to it. Returns true if there was one.
+/// Takes a pending cluster lock back out of the archive, so that the node can switch to it. Returns true if there was one.
 ///
-/// The node archives such a lock if peers report a resharing, which makes it obsolete. This undoes that, after the operator has confirmed
-/// that the reports were false.
+/// The node archives a pending lock that adds validators if peers report a resharing, which makes that lock obsolete. Call this after the
+/// operator has confirmed that the reports were false.
 ///
-/// Call this last in `phalanx slashing resume`, after cancelling the key shares' expiry. If the command is interrupted with the lock
-/// already restored, a rerun would skip the cancellation.
+/// The reports may also have set the current key shares to expire. Cancel that expiry first. In the opposite order, an interruption could
+/// leave both the restored lock and the expiry on disk. A rerun of `phalanx slashing resume` would mistake that for a completed change, and
+/// keep the expiry.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -135,11 +136,14 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Lets this node keep signing with its old key shares after it abandoned a resharing that other operators report as completed. Asks the
-/// operator to confirm that the cluster still uses the old shares, and then makes the node ignore those reports.
+/// Lets the operator dismiss reports that a resharing was completed, if this node had abandoned that resharing.
 ///
-/// Normally, once enough operators report a completed resharing, the old shares stop signing for good. A malicious peer could abuse that to
-/// stop the other nodes, by holding back its report until long after they have abandoned the resharing.
+/// A node's old key shares stop signing for good once enough operators report a resharing: f + 1, or two in a cluster of three. An honest
+/// node reports as soon as it finishes the key ceremony, but the cluster may still abandon the resharing afterwards. A malicious peer could
+/// then add the last missing report, and so stop this node.
+///
+/// If the reports are true, signing with the old shares gets the validators slashed. So the operator has to confirm that the cluster still
+/// uses the old shares.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -169,10 +173,10 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Fails if the other operators' signed reports prove that a resharing has replaced the cluster's key shares.
+/// Fails if enough operators have signed reports that a resharing replaced this node's key shares.
 ///
-/// Call `void_abandoned_replacement` before this. It lets the operator dismiss those reports, but only if this node had abandoned that
-/// resharing.
+/// Such reports can also exist for a resharing that the cluster later abandoned. So call `void_abandoned_replacement` first, which lets the
+/// operator dismiss them.
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -185,8 +189,9 @@ fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
 
 /// Permanently aborts the key ceremony that the node started automatically for an approved cluster change. Returns true if there was one.
 ///
-/// The slashing DB holds a last signing epoch for the old key shares, so that old and new shares never both sign. Call this function before
-/// removing that limit. Otherwise the ceremony could still produce new shares while the old ones keep signing.
+/// During a resharing, the slashing DB sets the old key shares to expire, so that old and new shares never both sign. `phalanx slashing
+/// resume` cancels that expiry, and must call this function first. Otherwise the ceremony could still produce new shares while the old ones
+/// keep signing.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -234,13 +239,14 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if the node is waiting to sign after a restore from a backup, and `phalanx slashing resume` has no unfinished cluster
-/// change to cancel.
+/// Whether the node was restored from a backup, and is waiting for its peers to confirm that its key shares are still current. If true,
+/// `phalanx slashing resume` ends that wait.
 ///
-/// A change counts as unfinished in either of these cases:
+/// False if the node also has an unfinished cluster change, which the command must cancel instead. A change is unfinished in either of
+/// these cases:
 ///
-/// - The key shares are set to expire, but the node does not have the new cluster lock.
-/// - The key shares are not set to expire, but the node has started a change.
+/// - The node has started the change, but has not set its key shares to expire.
+/// - The node has set its shares to expire, but has no new cluster lock.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());

@@ -60,7 +60,8 @@ pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str
     paragraphs
 }
 
-/// Returns the node's time in Unix seconds, rounded down to the slot. This machine's clock may differ.
+/// Returns the start of the node's current slot, in Unix seconds. Use this instead of the local clock, because the node may run on another
+/// machine with a different time.
 fn now(status: &NodeStatus) -> u64 {
     status.genesis_time.saturating_add(status.slot.0.saturating_mul(status.slot_ms) / 1_000)
 }

@@ -13,7 +13,11 @@ const TIME_TO_OBJECT: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for the router's port mapping response, and shows the addresses. Returns early if the operator has stopped the command.
+/// Shows the operator which network addresses this node will share with the other operators. First waits for the router to respond to the
+/// port mapping request, and stores the result in `connection`.
+///
+/// At a terminal, this then pauses so that the operator can object with Ctrl-C, unless an external address was configured. Setting
+/// `stopped` ends both waits early.
 pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
     let is_stopped = || stopped.load(Ordering::Relaxed);
     let mut has_reported = false;

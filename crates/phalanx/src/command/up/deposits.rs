@@ -52,8 +52,10 @@ pub(super) fn announce(place: &Place, run: &Run) {
     });
 }
 
-/// Polls the node and the chain until it is known which deposits are missing. Returns the instructions for the operator, or the reason why
-/// there will never be any. Logs what it is waiting for.
+/// Polls the node and the chain until it can tell the operator which deposits to make, and returns that text. Logs what it is waiting for.
+///
+/// Some problems do not clear by waiting, such as a validator with the wrong withdrawal credentials. The returned `Ok` text then explains
+/// the problem instead.
 fn wait_for_advice(
     data: &Path,
     node: &NodeFiles,

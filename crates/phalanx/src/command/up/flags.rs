@@ -9,7 +9,8 @@ use super::invitation;
 use crate::arguments::{Run, Up};
 use crate::settings::Settings;
 
-/// The flags that only the cluster's creator can set, besides the withdrawal addresses and the network.
+/// Flags of `phalanx up` that only the creator of a new cluster can set. The creator also chooses the withdrawal addresses and the network,
+/// but those two flags are handled separately.
 const CLUSTER_FLAGS: [&str; 8] = [
     "nodes",
     "threshold",
@@ -34,7 +35,8 @@ pub(super) fn require_usable(Run { node, p2p_tcp_address, .. }: &Run) -> anyhow:
     Ok(())
 }
 
-/// Warns an invitee about flags that only the cluster's creator can set.
+/// Adds a warning to `settings` for each flag that an invited operator has set, but that only the cluster's creator can use. Such flags
+/// have no effect.
 pub(super) fn warn_of_cluster_flags(arguments: &Up, settings: &mut Settings) {
     if !arguments.new && arguments.cluster.withdrawal_addresses.is_empty() {
         let given = CLUSTER_FLAGS.iter().filter_map(|flag| settings.given(flag));

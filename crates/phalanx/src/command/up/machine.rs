@@ -5,8 +5,8 @@ use setup::joining::BeaconNodes;
 
 use crate::command::ceremony::require_safe_keys;
 
-/// The local settings that must suit the cluster's Ethereum network. The beacon nodes and the `--network` flag must be for that network,
-/// and `--insecure-keys` (weak keystore encryption) is not allowed on mainnet.
+/// This machine's settings that can conflict with the cluster's choice of Ethereum network. For example, the beacon nodes may be on another
+/// network, or `--insecure-keys` may be set for a mainnet cluster.
 pub(super) struct Machine {
     pub(super) beacon_nodes: BeaconNodes,
     /// The `--network` given by an invited operator. It must match the network that the cluster's creator chose.

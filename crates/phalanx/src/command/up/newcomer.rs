@@ -59,8 +59,11 @@ pub(super) fn join(
     )
 }
 
-/// Prints the cluster parameters and the verification code (the "number"), a fingerprint that the operators compare before a new one joins.
-/// Does not prompt, because `phalanx fleet join` collects this output from several clusters and prompts once for all.
+/// Prints the parameters of the cluster that this operator is joining, and the verification code. The code is a fingerprint of the change
+/// that admits this operator, and all operators must see the same code.
+///
+/// Does not ask the operator to confirm the code. `phalanx fleet join` collects this output from several clusters, and asks once for all of
+/// them.
 pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepared) -> anyhow::Result<()> {
     let runtime = runtime()?;
     let show = async {

@@ -28,8 +28,10 @@ pub(super) enum Consent {
     /// - The hash of the full cluster definition, which does.
     /// - The verification code, a short fingerprint of that definition.
     To(String),
-    /// The cluster is accepted without a prompt or any check of its configuration and nodes, because one person owns all the machines. That
-    /// person passes `--seats` on the first machine to write invitation files, and `--seat` on the others to use them.
+    /// One person owns all the machines, so `phalanx up` accepts any cluster configuration and any nodes without a prompt.
+    ///
+    /// Two flags declare this. On the first machine, `--seats DIR` writes an invitation file for each other machine. On the other machines,
+    /// `--seat FILE` joins with one of those files.
     OwnMachines,
 }
 
@@ -42,11 +44,12 @@ impl Consent {
         }
     }
 
-    /// Returns true if the operator has agreed in advance to form the cluster with any other nodes, without checking their identities.
-    /// There are two cases:
+    /// Returns true if the operator has accepted the cluster in advance, whichever nodes it turns out to have. There are two ways to do
+    /// that:
     ///
-    /// - The operator has declared that all of the cluster's machines have the same owner.
-    /// - `--accept-terms` was given `params`, a hash that covers the cluster's settings but not its nodes.
+    /// - `--seat` or `--seats` declares that one person owns all the machines.
+    /// - `--accept-terms` is given `params`, the hash of the cluster's parameters. That hash does not cover the nodes, unlike the
+    ///   definition hash or verification code that the flag also accepts.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,
@@ -200,11 +203,11 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
     receiver
 }
 
-/// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `Some(false)` means that the operator
-/// typed "no". Returns `None` if `--accept-terms` does not match, or if the prompt gets no answer.
+/// Returns whether the operator accepts the cluster, based on the flags or a prompt. `Some(false)` means that the operator typed "no".
+/// Returns `None` if `--accept-terms` does not match, if there is no terminal, or if the prompt gets no answer.
 ///
-/// `names` lists the values that `--accept-terms` may match: the configuration's hashes, followed by the verification code that the
-/// operators compare. Keep the code last. If there is no terminal, the operator is told to rerun the command with the last value.
+/// `names` lists the values that `--accept-terms` may match, such as the hash of the cluster definition. The last value must be the
+/// verification code that the operators compare. Without a terminal, the operator is told to rerun the command with that value.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),

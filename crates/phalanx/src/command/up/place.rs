@@ -11,10 +11,10 @@ use store::{cluster_files, directory, names};
 
 use crate::errors::Help;
 
-/// The name of the directory that the key ceremony writes its result to, inside the setup directory of `phalanx up`.
+/// The name of the directory that the key ceremony writes its result to, inside `.phalanx.setup`, the working directory of `phalanx up`.
 ///
-/// It is renamed to `node-moving` before its files are moved to the node's data directory. That way, a restart can recognise an interrupted
-/// move and finish it.
+/// After the ceremony, the files move one by one to the node's data directory. A half-emptied output directory would look like an
+/// unfinished ceremony. So the directory is first renamed to `node-moving`, which tells a restart to finish the move.
 const OUTPUT: &str = "node";
 const MOVING: &str = "node-moving";
 

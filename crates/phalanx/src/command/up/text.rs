@@ -20,9 +20,11 @@ use crate::terminal;
 /// The maximum number of validator keys listed after the ceremony.
 const MAX_LISTED: usize = 10;
 
-/// The warning for an operator who accepts a new cluster in advance, with `--seat` or by passing the configuration hash to
-/// `--accept-terms`. Neither restricts which nodes join. Such an operator never compares the verification code, the fingerprint that shows
-/// whether all operators see the same nodes.
+/// The warning for an operator who accepts a new cluster without checking which nodes are in it. The cluster's creator could then run all
+/// the other nodes, and so control the keys.
+///
+/// Operators normally check the nodes by comparing a verification code. `--seat` and `--seats` skip that step, and accept any cluster.
+/// `--accept-terms` with the configuration hash skips it too, and checks only the cluster's parameters.
 pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
      every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
      with the other operators before anyone deposits.";

@@ -11,8 +11,8 @@ pub(in crate::command) const NUMBER: &str = "\nnumber: ";
 /// The last setup step that `phalanx up` performs before it exits. Only set by `phalanx fleet join`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::command) enum Until {
-    /// Stop `phalanx up` after it prints the proposed cluster's settings and the verification code (the *number*), a fingerprint that the
-    /// operators compare. If the operator has already accepted those settings in an earlier run, stop without printing them.
+    /// Stop `phalanx up` after it prints the cluster's settings and the verification code, which the operators compare to check that they
+    /// all approve the same change. If the operator has already confirmed the code in an earlier run, stop without printing.
     Number,
     /// Run the key ceremony, but do not start the node.
     Keys,

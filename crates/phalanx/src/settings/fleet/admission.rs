@@ -11,15 +11,18 @@ use crate::errors::Help;
 use crate::fleet::{Fleet, MOST_CLUSTERS, Member, Ports, require_name, same_key};
 
 impl Member {
-    /// Returns the P2P listen addresses in the node's own settings. They override the address that is assigned automatically to each of an
-    /// operator's nodes on this machine.
+    /// Returns the P2P listen addresses that this node's `phalanx.toml` or `last-start.toml` sets.
+    ///
+    /// An operator may run a fleet of nodes on one machine, and Phalanx assigns each of those nodes a port. An address returned here
+    /// overrides the assigned port.
     pub(crate) fn own_addresses_for_peers(&self) -> Vec<SocketAddr> {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// Returns every set of automatically assignable ports in which this node's own settings already use a port.
+    /// Returns the port sets that this node's own settings overlap, so that no other node is assigned one of them.
     ///
-    /// When an operator runs several nodes on one machine, each is assigned one such set: a P2P, a monitoring and a validator API port.
+    /// Nodes on one machine are assigned ports in sets of three, such as 21007, 22007 and 23007. A node that is configured to listen on
+    /// 22007 occupies that whole set.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)
@@ -36,12 +39,14 @@ impl Fleet {
         self.admit_preferring(name, None)
     }
 
-    /// Returns the ports (P2P, monitoring and validator API) of this operator's node in the cluster `name`, assigning and saving them if it
-    /// has none yet. It never gets ports that another of the operator's nodes has taken. In order of preference, it gets:
+    /// Returns the ports (P2P, monitoring and validator API) of this operator's node in the cluster `name`. If the node has none yet,
+    /// assigns and saves a set of three.
     ///
-    /// 1. The ports in its own settings.
-    /// 2. `previous`, the ports that it had on another machine.
-    /// 3. The lowest such set of three ports that is free on this machine.
+    /// The node gets the first of these sets that no other node in the fleet has taken:
+    ///
+    /// 1. A set from which the node's own settings already use a port.
+    /// 2. `previous`, the set that the node had on another machine.
+    /// 3. The lowest set whose ports are all free on this machine.
     pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;

@@ -1,14 +1,14 @@
 //! Handles *migrated lines* in `phalanx.toml`. Phalanx 0.7.0 remembered command-line flags between starts, and the upgrade turns each such
 //! flag into a line in that file.
 //!
-//! As in 0.7.0, some of these flags stop applying when a related setting changes, and the next start comments them out. For example,
-//! `beacon-node-headers` stops applying when the beacon nodes change.
+//! As in 0.7.0, some of these lines stop applying when a related setting changes. For example, `beacon-node-headers` stops applying when
+//! the beacon nodes change. The node then ignores the line, and comments it out if the file is writable.
 //!
-//! If the operator edits a migrated line, it becomes an ordinary setting and is never commented out. An edited `beacon-node-headers` is
-//! still sent only to the original beacon nodes, because it may contain API keys.
+//! A line that the operator edits becomes an ordinary setting, and is never commented out. There is one restriction: edited headers still
+//! go only to the original beacon nodes, because headers may contain API keys.
 //!
-//! Each migrated line ends in a comment with checksums of its value and of the related settings, which reveal such edits and changes. No
-//! other state is needed, so this works after a crash, after a downgrade, and in a read-only file.
+//! To detect such changes and edits, each line ends in a comment with checksums of its value and of the related settings. No other state is
+//! needed, so detection works after a crash, after a downgrade, and in a read-only file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -28,12 +28,11 @@ pub(in crate::settings) const MARK: &str = " # migrated: ";
 /// A migrated setting is dropped if a setting that it depends on has changed, so each one must come after its dependencies.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// Settings that are ignored if the command line asks for the opposite:
+/// The settings that a command-line flag with a different name can override. `no-validator-api` is overridden by `--validator-api-address`,
+/// and `require-confinement` by `--confine=false`.
 ///
-/// - `no-validator-api`, if `--validator-api-address` is passed;
-/// - `require-confinement` (require the sandbox), if `--confine=false` is passed.
-///
-/// This applies only if the upgrade from 0.7.0 added the setting to `phalanx.toml`, not if the operator wrote it.
+/// This applies only to lines in `phalanx.toml` that were generated from flags that Phalanx 0.7.0 remembered between starts. Those lines
+/// keep the behaviour that the flags had in 0.7.0. A line that the operator wrote stays in effect.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
 /// A setting migrated from release 0.7.0 that has been read from `phalanx.toml`, but not applied yet.
@@ -42,11 +41,11 @@ const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 /// only be checked once all flags, environment variables and config files have been read.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// Checksums of `setting` and of the settings that it depends on, as they were when the upgrade from 0.7.0 added it to `phalanx.toml`.
-    /// If the current values differ, `setting` may no longer apply. For example, `beacon-node-headers` depends on the list of beacon nodes.
+    /// The checksums from the comment at the end of this setting's line in `phalanx.toml`. They record the values that related settings had
+    /// at the upgrade from 0.7.0. If one of those values has changed, this setting may be ignored (see `why_outdated`).
     ///
-    /// `None` if `setting` is `beacon-node-headers` and the operator has edited it, for example to rotate an API key. Edited headers still
-    /// apply, but only to the original beacon nodes.
+    /// `None` for a `beacon-node-headers` line that the operator has edited, for example to rotate an API key. The checksums on the
+    /// `beacon-node-endpoints` line are checked instead, so that the headers still go only to the original beacon nodes.
     checksums: Option<String>,
 }
 
@@ -67,10 +66,14 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Formats the `phalanx.toml` line for a command-line flag that Phalanx 0.7.0 had saved for later starts.
+    /// Formats the `phalanx.toml` line for a flag that Phalanx 0.7.0 remembered between starts.
     ///
-    /// The line ends in a comment with checksums of the value and of any related settings. A later start uses them to tell whether the line
-    /// was edited or is outdated. For example, a line with beacon node headers is outdated once the beacon node URLs change.
+    /// The line ends in a comment with checksums of its own value, and of the settings that it depends on. A later start uses the checksums
+    /// to detect two kinds of change:
+    ///
+    /// - If the operator has edited the value, the line becomes an ordinary setting. Edited `beacon-node-headers` still go only to the
+    ///   original beacon nodes.
+    /// - Otherwise, the line is ignored if a dependency has changed. For example, headers with an API key must not go to a new beacon node.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -78,12 +81,11 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Sets aside the migrated settings whose validity depends on other settings. A migrated setting is a command-line flag that Phalanx
-    /// 0.7.0 had saved, and that the upgrade wrote into the config file. For example, migrated beacon node headers are valid only while the
-    /// beacon nodes stay the same.
+    /// Moves the settings that may be outdated from `settings` to `self.deferred`, to be checked once all other settings are known.
+    /// `settings` was read from the config file at `path`, which is not modified.
     ///
-    /// `settings` is the content of the config file at `path`. The affected entries move from there to `self.deferred`, to be checked once
-    /// all flags, environment variables and config files have been read.
+    /// This concerns lines that the upgrade from Phalanx 0.7.0 generated, which end in a `# migrated:` comment. Some of them depend on
+    /// other settings. For example, `beacon-node-headers` is valid only for the beacon nodes that the node used at the upgrade.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -103,13 +105,13 @@ impl Settings {
         }
     }
 
-    /// Applies the flags that Phalanx 0.7.0 remembered between starts, and that the upgrade moved into `phalanx.toml`. They depend on other
-    /// settings, so they wait in `self.deferred`. Call this after all flags, environment variables and config files have been read.
+    /// Applies the settings in `self.deferred` that are still valid. These are lines that the upgrade from Phalanx 0.7.0 wrote into
+    /// `phalanx.toml`. Call this after all flags, environment variables and config files have been read.
     ///
-    /// A flag is skipped with a warning if the command line contradicts it, or if a related setting has changed since the upgrade. For
-    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed.
+    /// A line is skipped with a warning if the command line contradicts it, or if a setting that it depends on has changed since the
+    /// upgrade.
     ///
-    /// A migrated `beacon-node-endpoints` is never applied. It only records which beacon nodes the headers were meant for.
+    /// A migrated `beacon-node-endpoints` line is never applied. It only records which beacon nodes may receive `beacon-node-headers`.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -154,11 +156,11 @@ impl Settings {
 
     /// Returns true if the command line clears the setting `name` by passing an empty value.
     ///
-    /// Phalanx 0.7.0 remembered flags between starts, and an empty value made it forget one. The upgrade moved those flags into
-    /// `phalanx.toml`, so the caller gets the same effect by commenting the flag out there.
+    /// Phalanx 0.7.0 remembered flags between starts, and an empty value made it forget one. The remembered flags are now lines in
+    /// `phalanx.toml`, so a true result means that the flag's line should be commented out.
     ///
-    /// A non-empty value overrides the file for one start only, and must not remove the flag from it. A later start could otherwise use the
-    /// wrong slashing DB, for example.
+    /// A non-empty value does not count, because it overrides the line for one start only. If the line for `slashing-ledger-file` were
+    /// commented out then, the next start without the flag would use the wrong slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
@@ -168,13 +170,13 @@ impl Settings {
         name != ENDPOINTS && (is_given_as_empty || self.emptied.iter().any(|emptied| emptied == name))
     }
 
-    /// Comments out the lines in `phalanx.toml` that no longer apply, so that they cannot take effect again. Only affects lines that
-    /// Phalanx itself added when upgrading from 0.7.0.
+    /// Comments out the outdated lines among those that the upgrade from Phalanx 0.7.0 wrote into `phalanx.toml`. Ignoring such a line for
+    /// this start is not enough, because the line could take effect again at a later start.
     ///
-    /// Such a line stops applying in any of these cases:
+    /// A line is outdated in any of these cases:
     ///
     /// - A related setting has changed, such as the beacon nodes for `beacon-node-headers`.
-    /// - A command-line flag asks for the opposite.
+    /// - A command-line flag contradicts the line, as `--validator-api-address` contradicts `no-validator-api`.
     /// - The command line passes an empty value for the same setting.
     pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
         let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
@@ -202,10 +204,11 @@ impl Settings {
     }
 }
 
-/// Comments out machine-specific addresses in `text`, a `phalanx.toml` from a backup that may come from another machine. Returns the new
-/// text, and the commented-out addresses by flag name.
+/// Comments out listen and external addresses in `text`, a `phalanx.toml` from a backup, because they may be wrong on a new machine.
+/// Returns the new text, and the commented-out addresses by flag name.
 ///
-/// Lines that the operator wrote are left alone. Only those that Phalanx itself added when upgrading from 0.7.0 are affected.
+/// This affects only the lines that the upgrade from Phalanx 0.7.0 made from remembered flags. That release also dropped remembered
+/// addresses after a restore, but kept the lines that the operator wrote.
 pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTreeMap<String, String>) {
     comment_out(text, |name| MACHINE.contains(&name))
 }
@@ -233,8 +236,11 @@ fn is_conditional(name: &str) -> bool {
     !dependencies(name).is_empty() || OVERRULED.contains(&name)
 }
 
-/// Returns the settings that the setting `name` depends on. Release 0.7.0 remembered flags between starts, and the upgrade copies them into
-/// `phalanx.toml`. Such a copy of `name` stops applying if one of the returned settings changes.
+/// Returns the settings that the setting `name` depends on. For example, `beacon-node-headers` depends on the settings that list the beacon
+/// nodes.
+///
+/// If the upgrade from Phalanx 0.7.0 wrote `name` into `phalanx.toml`, that line is ignored once one of these settings gets a different
+/// value.
 fn dependencies(name: &str) -> &'static [&'static str] {
     if name == ENDPOINTS {
         return &[ENDPOINTS];

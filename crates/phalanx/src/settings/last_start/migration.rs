@@ -24,9 +24,10 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// The flags for the validator API's TLS files and listen address. Phalanx 0.7.0 saved flags between starts, and the upgrade moves them
-/// into `phalanx.toml`. If one of the TLS files no longer exists, it drops all four flags, because keeping only the address could expose
-/// the API to other machines without TLS.
+/// The flags for the validator API's three TLS files and its listen address.
+///
+/// The upgrade from Phalanx 0.7.0 moves remembered flags into `phalanx.toml`, but drops a flag whose file no longer exists. If a TLS file
+/// is missing, the upgrade drops this whole group. Keeping only the address could expose the API to other machines without TLS.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -55,8 +56,11 @@ pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
 ];
 
 impl Settings {
-    /// Returns the names of the flags that release 0.7.0 would have applied to this start without the operator passing them again. That
-    /// release remembered command-line flags between starts of `phalanx up`. `last` is the record of the previous start.
+    /// Returns the names of the flags that Phalanx 0.7.0 remembered, and that should still apply to this start. That release saved the
+    /// flags of `phalanx up` for later starts, and `last` is the saved record.
+    ///
+    /// The result leaves out flags that are already set in another way, such as by being passed again. It also leaves out those that 0.7.0
+    /// would have forgotten, such as the headers for a beacon node that has been replaced.
     pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
         let mut kept = last.values.clone();
         kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
@@ -91,12 +95,12 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
-    /// Returns the names of the settings that the current command line contradicts:
+    /// Returns the names of the settings that the command line contradicts, whether or not those settings are set:
     ///
     /// - `no-validator-api`, if `--validator-api-address` is passed;
     /// - `require-confinement` (require the sandbox), if `--confine=false` is passed.
     ///
-    /// Phalanx 0.7.0 remembered flags between starts. The caller ignores these settings if they were carried over that way.
+    /// Callers use the list to drop flags that Phalanx 0.7.0 remembered from an earlier start.
     pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
         let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let mut contradicted = Vec::new();
@@ -136,11 +140,12 @@ impl Settings {
         ))
     }
 
-    /// Copies the list of flags that still await migration into `start`, the new content of `last-start.toml`. These are flags that Phalanx
-    /// 0.7.0 remembered between starts, and that are still in use but not in `phalanx.toml` yet.
+    /// Notes in `start`, the new content of `last-start.toml`, which flags from Phalanx 0.7.0 still have to be moved into `phalanx.toml`. A
+    /// flag that is no longer in use is left out.
     ///
-    /// The migration can wait while `phalanx up` runs without a beacon node setting, because it then reuses all of `last-start.toml`. With
-    /// a beacon node setting it discards the saved flags, so the first such run moves them into `phalanx.toml`.
+    /// Release 0.7.0 remembered flags in `last-start.toml`. As long as `phalanx up` is run without a beacon node, it reuses that file, so
+    /// the move can wait. Once the operator names a beacon node, the file's settings are dropped. The note tells `up` which flags to move
+    /// at that point, so that they are not lost.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {

@@ -45,10 +45,10 @@ pub(super) struct Legacy {
     /// The names of the command-line flags that release 0.7.0 saved for reuse by later runs of `phalanx up`, and that have not yet been
     /// moved into `phalanx.toml`.
     pub(super) flags: BTreeSet<String>,
-    /// The beacon node and remote signer settings that `phalanx.toml` had at the node's last start, by flag name.
+    /// The beacon node and remote signer settings that `phalanx.toml` had at the last start, by flag name.
     ///
-    /// They show whether the operator has since switched servers. If so, flags saved for the old server, such as its HTTP headers, must not
-    /// be carried over to the new one.
+    /// Comparing them with the current settings shows whether the operator has switched servers. If so, flags meant for the old server,
+    /// such as HTTP headers, must not be moved from `last-start.toml` into `phalanx.toml`.
     pub(super) own_file: BTreeMap<String, String>,
     /// Whether the file with the saved flags, `last-start.toml`, was restored from a backup. If so, its machine-specific addresses are not
     /// reused.
@@ -151,10 +151,10 @@ impl Legacy {
     }
 }
 
-/// Adds `flags` (names and values) to `text`, the content of `last-start.toml`, which stores the settings of the node's last start. Flags
-/// that it already sets are left unchanged. Returns `None` if `text` is invalid.
+/// Returns `text`, the content of `last-start.toml`, with `flags` (names and values) added. A flag that the file already has keeps its
+/// value. Returns `None` if `text` is invalid.
 ///
-/// The added flags are marked so that a later `phalanx up` can move them into `phalanx.toml`.
+/// The added flags are recorded as if Phalanx 0.7.0 had remembered them, so a later `phalanx up` can migrate them into `phalanx.toml`.
 pub(in crate::settings) fn with_unmigrated_flags(
     text: &str,
     flags: &BTreeMap<String, String>,
@@ -170,11 +170,10 @@ pub(in crate::settings) fn with_unmigrated_flags(
     Some(start.to_toml())
 }
 
-/// Marks `text` as restored from a backup, by adding a line to it. `text` is the content of `last-start.toml`, which stores the settings of
-/// the node's last start.
+/// Marks `text`, the content of `last-start.toml`, as restored from a backup.
 ///
-/// Settings saved by Phalanx 0.7.0 are later copied into `phalanx.toml`. The mark excludes network addresses from that copy, because the
-/// backup may come from another machine.
+/// `phalanx up` checks for the mark when it moves flags remembered by Phalanx 0.7.0 into `phalanx.toml`. If the mark is present, network
+/// addresses are not moved, because the backup may come from another machine.
 pub(in crate::settings) fn mark_restored(text: &mut String) {
     if !text.lines().any(|line| line == OLD_RESTORED) {
         text.insert_str(0, &format!("{OLD_RESTORED}\n"));

@@ -10,7 +10,8 @@ use mockchain::{BeaconNode, BuildFault, Fault};
 use super::endpoints::{BeaconFault, ENDPOINTS_AT_MOST};
 use crate::Error;
 
-/// The maximum simulated round-trip time. Nodes abandon connections that take much longer to establish.
+/// The maximum simulated round-trip time. Establishing a connection takes several round trips, so with much longer ones the nodes' dials
+/// would time out.
 const ROUND_TRIP_MS_AT_MOST: u32 = 2000;
 const UPLINK_MBIT_AT_MOST: u32 = 10_000;
 const NODES_AT_MOST: usize = 13;
@@ -200,7 +201,8 @@ impl FromStr for SlowNode {
     }
 }
 
-/// Parses `NODE=FAULT`.
+/// Parses `NODE=FAULT`, such as `1=silent`. `NODE` is the zero-based index of a devnet node. `FAULT` says how that node's beacon nodes fail
+/// at building blocks: `silent`, `fee-recipient` or `parent`.
 impl FromStr for BadBlocks {
     type Err = String;
 

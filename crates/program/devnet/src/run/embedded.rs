@@ -21,8 +21,8 @@ use super::timing::Moments;
 use super::{Foreign, Options, selected};
 use crate::{Error, pace};
 
-/// The number of slots to wait before tallying a slot's duties. The slot's aggregates can then be included in either of the next two
-/// blocks.
+/// The number of slots to wait before tallying a slot's duties. An aggregate may be included in either of the next two blocks, so the tally
+/// waits for both.
 pub(super) const LAG: u64 = 2;
 /// The minimum time between starting the nodes and genesis, in seconds. More is added for the number of nodes and validators. The value
 /// suits a machine with two idle CPUs, and is scaled up if the benchmark in `pace.rs` finds this machine slower.
@@ -53,7 +53,8 @@ pub(super) struct Embedded {
     spec: Spec,
     keys: Vec<GroupKey>,
     secrets: Arc<Vec<SecretKey>>,
-    /// Whether the nodes should send builder registrations, so that the devnet counts a missing one as a missed duty.
+    /// Whether this devnet run uses builders. If so, the devnet expects builder registrations from the nodes, and counts a missing
+    /// registration as a missed duty.
     builder: bool,
     /// The slot whose block is orphaned by the simulated reorg, or `None` if the run has no reorg.
     left_behind: Option<Slot>,
@@ -290,8 +291,12 @@ impl Embedded {
         }));
     }
 
-    /// Adds the slot's Gloas duties to `due`: proposer preferences, builder requests, the payload and payload attestations. A payload from
-    /// a builder is not the cluster's duty.
+    /// Adds the slot's Gloas duties to `due`:
+    ///
+    /// - The proposer preferences.
+    /// - The proposer's signed authentication for requesting bids, if the cluster uses builders.
+    /// - The execution payload, if the cluster built it. A builder reveals its own payload.
+    /// - The payload attestations.
     fn add_payload(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         if self.spec.fork_at(self.spec.epoch_of(slot)) < Fork::Gloas {
             return;

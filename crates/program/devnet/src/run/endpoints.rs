@@ -9,7 +9,8 @@ use mockchain::{Clients, Fault};
 /// The maximum number of beacon nodes per node.
 pub(super) const ENDPOINTS_AT_MOST: u8 = 8;
 
-/// Selects beacon nodes by node index and endpoint index, both zero-based. `None` selects all.
+/// Selects some of the cluster's beacon nodes. `nodes` picks cluster nodes, and `endpoints` picks among the beacon nodes of each picked
+/// node. Indices are zero-based. In either field, `None` means all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) nodes: Option<Vec<usize>>,

@@ -70,8 +70,11 @@ impl Files {
         self.directory.join(format!("node{node}"))
     }
 
-    /// Writes the chain's constants into each node's directory if the chain reuses a public network's fork version. Otherwise the nodes
-    /// would check the chain against that network's built-in constants.
+    /// Writes the embedded chain's constants into each node's directory, if that chain has the same genesis fork version as a public
+    /// network.
+    ///
+    /// A node recognises a public network by its fork version. Without this file, the node would check the devnet's chain against the
+    /// public network's built-in constants.
     pub(crate) fn describe_chain(&self, options: &Options, spec: &Spec) -> Result<(), Error> {
         let public = chain_file::built_in(spec.genesis.genesis_fork_version);
         if options.beacon_node.is_some() || public.is_none() {

@@ -29,8 +29,11 @@ use crate::Error;
 /// The receive buffer size for the TCP proxies that simulate network links. The system's default buffer would absorb megabytes at once, so
 /// a node would appear to send them instantly.
 const SOCKET_BYTES: u32 = 128 << 10;
-/// The maximum number of data chunks that a proxy holds back to simulate latency, per direction of a connection. This is more than the
-/// highest simulated latency requires.
+/// The capacity of the queue in which a simulated network link delays data, counted in chunks (one per socket read). Each direction of a
+/// connection has its own queue.
+///
+/// A chunk stays queued for the link's latency, so a higher latency needs a longer queue. This capacity is more than the highest simulated
+/// latency needs.
 const TURNS_ON_THE_WAY: usize = 1024;
 /// The source address for outgoing connections of the TCP proxies that simulate network latency and bandwidth. Nothing listens on this
 /// loopback address. So if a node dials the address that a peer's connection came from, the dial fails instead of bypassing the proxies.

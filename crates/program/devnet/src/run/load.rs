@@ -14,7 +14,7 @@ pub(super) struct Load {
     pub(super) endpoints: Vec<Vec<EndpointLoad>>,
 }
 
-/// How many requests one mock beacon node received, and how many published blocks it built.
+/// The load on one mock beacon node: how many requests it received, and how many of the cluster's published blocks came from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EndpointLoad {
     /// Request counts, keyed by HTTP method and route.

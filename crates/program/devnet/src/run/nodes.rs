@@ -397,8 +397,9 @@ impl Surroundings<'_> {
         Ok(arguments.into_iter().chain(flags).collect())
     }
 
-    /// Returns this node's values for the placeholders, such as `{node}` and `{dir}`, in the command line of an external program that runs
-    /// the node.
+    /// Returns the values that replace placeholders such as `{node}` and `{dir}` for one devnet node, in the order of `PLACEHOLDERS`.
+    ///
+    /// The devnet can run another program, such as Charon, as one of its nodes. The placeholders appear in that program's command line.
     fn values(&self) -> Values {
         [
             self.index.to_string(),

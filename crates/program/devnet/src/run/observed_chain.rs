@@ -24,7 +24,9 @@ impl ObservedChain {
         }
     }
 
-    /// Returns each node's beacon node URLs. On a real chain, all nodes share one.
+    /// Returns one list of beacon node URLs for each of the cluster's nodes.
+    ///
+    /// On the embedded chain, each node has its own mock beacon nodes. On a real chain, every node gets the same single URL.
     pub(super) fn beacon_nodes(&self, nodes: u8) -> Vec<Vec<Url>> {
         match self {
             ObservedChain::Embedded(chain) => chain

@@ -36,13 +36,11 @@ pub struct Options {
     pub slots_per_epoch: Option<u64>,
     /// A fork to schedule on the embedded chain after genesis.
     pub fork: Option<LaterFork>,
-    /// Other programs to launch for particular nodes, such as Charon or another Phalanx build. All remaining nodes run the usual `phalanx`
-    /// executable.
+    /// The programs to launch for particular nodes in place of the usual `phalanx` executable, such as Charon or another Phalanx build.
     ///
-    /// The `signed_by` option, which selects what signs with the key shares, also applies to other Phalanx builds. Other clients, such as
-    /// Charon, always use a validator client.
+    /// A node whose program is not Phalanx always signs through a validator client, whatever the `signed_by` option says.
     pub foreign: Vec<Foreign>,
-    /// Simulated network links between the nodes, and beacon node delays and faults.
+    /// The adverse conditions to simulate, such as network latency, limited bandwidth, and slow or faulty beacon nodes.
     pub distance: Distance,
     /// Overrides for the consensus and execution clients that particular mock beacon nodes report to the Phalanx nodes. Beacon nodes
     /// without an override report a diverse mix.
@@ -71,8 +69,9 @@ pub struct Options {
     /// The nodes that swap software during the run, each at the start of the given slot. A node switches from its external program in
     /// `foreign` to this Phalanx build, or back.
     pub switches: Vec<(usize, Slot)>,
-    /// The slot whose block reorgs out the previous block on the embedded chain. In an epoch's first slot, this changes the next epoch's
-    /// duties.
+    /// The slot in which the embedded chain simulates a reorg. This slot's block skips the previous block, which is orphaned.
+    ///
+    /// A reorg in the first slot of epoch N also changes the duties of epoch N + 1.
     pub reorg: Option<Slot>,
     /// If set, the devnet's mock chain justifies no epoch after this one, as if too few validators were attesting.
     pub last_justified: Option<eth::Epoch>,
@@ -137,7 +136,10 @@ impl Options {
     }
 
     /// Returns a slot duration, in milliseconds, that keeps the run short but leaves enough time for duties, even during the scheduled node
-    /// outages. With simulated network or beacon node conditions, it returns the real slot duration.
+    /// outages.
+    ///
+    /// If the run simulates network or beacon node conditions, returns mainnet's 12 seconds. Simulated delays do not shrink with the slot,
+    /// so only full-length slots show whether blocks would be on time.
     pub fn good_slot_ms(&self) -> u64 {
         match self.most_dead() {
             // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
@@ -222,7 +224,8 @@ impl Options {
         self.foreign.iter().find(|foreign| foreign.nodes.contains(&node))
     }
 
-    /// Returns what signs for this node. Nodes that do not run Phalanx always use a validator client.
+    /// Returns the kind of signer that the node with index `node` uses: for example a validator client, the node's own keystores, or a
+    /// remote signer. A node that does not run Phalanx always uses a validator client.
     pub(super) fn signed_at(&self, node: usize) -> SignedBy {
         if self.foreign(node).is_none_or(Foreign::is_phalanx) { self.signed_by } else { SignedBy::Client }
     }
@@ -388,16 +391,16 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the shortest slot duration at which duties still succeed during the scheduled node outages.
+    /// Returns the shortest slot duration, in milliseconds, at which duties still succeed during the scheduled node outages.
     ///
-    /// Consensus waits out one round timeout for each leader that is down: one second, or 1.5 seconds for a block proposal. These timeouts
-    /// together must fit into a third of a slot, or a quarter in Gloas, for two reasons:
+    /// Each consensus leader that is down costs one round timeout: one second, or 1.5 seconds for a block proposal. The sum of these
+    /// timeouts must fit into a third of a slot, or a quarter in Gloas, for two reasons:
     ///
     /// - A block must arrive within that time, or sync committee members sign different heads.
     /// - Aggregates and sync contributions have only that much time before the next block, and only that block can include them.
     ///
-    /// Outages are ignored if the run simulates network delays (`distance`). Such a run measures whether its slots are long enough, so it
-    /// may use slots that are too short.
+    /// Outages are ignored if the run simulates network delays (`distance`). Such a run is meant to find out whether duties succeed in
+    /// time, so it must be allowed to fail.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {

@@ -9,8 +9,10 @@ use eth::Slot;
 /// The machine counts as overloaded in a slot if a CPU scheduling delay of the nodes or the devnet exceeds the slot duration divided by
 /// this number.
 const TOLERATED_PART: u32 = 4;
-/// The slot duration of real chains, in milliseconds. After an overloaded run, the devnet suggests longer slots. The suggestion is capped
-/// at this value or at twice the current slot duration, whichever is greater.
+/// Mainnet's slot duration, in milliseconds.
+///
+/// After an overloaded run, the devnet suggests longer slots, based on the measured CPU delays. That estimate is capped at this value. The
+/// suggestion is still at least twice the current slot duration, even if that exceeds the cap.
 const REAL_SLOT_MS: u64 = 12_000;
 
 /// The CPU scheduling delays measured in one slot, both for the cluster's node processes and for the devnet process that runs them.
@@ -38,7 +40,7 @@ impl Delay {
 /// Measures how long the threads of some processes wait for a CPU. Only works on Linux.
 #[derive(Default)]
 pub(super) struct WaitMeter {
-    /// Each thread's total wait in nanoseconds at the last reading, keyed by thread ID.
+    /// How long each thread had waited for a CPU since the thread started, as of the last reading. In nanoseconds, keyed by thread ID.
     waited_ns: BTreeMap<u32, u64>,
 }
 
@@ -98,8 +100,8 @@ pub(super) struct Overload {
     setting: Setting,
     /// The overloaded slots and the slot after each, whose duties start while the nodes are still catching up.
     affected: BTreeSet<Slot>,
-    /// The number of duties missed in overloaded slots. Includes the slot that follows each of them, in which the nodes are still catching
-    /// up.
+    /// The number of duties that were missed in an overloaded slot or in the slot right after one. The following slot counts because the
+    /// nodes are still catching up then.
     pub(super) missed: u64,
     worst: Delay,
 }
@@ -125,8 +127,10 @@ impl Overload {
         self.affected.contains(&slot)
     }
 
-    /// Returns the slot duration to recommend: enough whole seconds to tolerate the run's worst CPU scheduling delay, up to the real slot
-    /// duration. The result is always at least twice the current duration.
+    /// Returns the slot duration to recommend, in milliseconds.
+    ///
+    /// The result is four times the run's worst CPU scheduling delay, rounded up to whole seconds and capped at mainnet's 12 seconds. If
+    /// twice the current slot duration is longer than that, returns twice the current duration instead.
     fn advised_slot_ms(&self) -> u64 {
         let enough = (self.worst.longest() * TOLERATED_PART).as_millis().next_multiple_of(1000);
         u64::try_from(enough)

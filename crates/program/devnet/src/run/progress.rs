@@ -77,7 +77,7 @@ pub enum Progress {
     Stalled {
         /// The slot whose end the devnet's main loop was waiting for when it woke up late.
         slot: Slot,
-        /// How long after the end of the slot the devnet's main loop resumed, whether it overslept or was still busy.
+        /// The time from the end of `slot` until the devnet's main loop got round to handling the end of that slot.
         late: Duration,
     },
     /// A node exited without being killed.

@@ -15,8 +15,10 @@ use super::tally::{Missed, Tally};
 
 /// The interval between reads of the nodes' logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum time to wait for a node to log why a duty was missed, which it does only at the duty's deadline. Attestations and aggregates
-/// have a later deadline, so they get about an epoch instead.
+/// The longest that the devnet waits for a node to log why it missed a duty other than an attestation or an aggregate.
+///
+/// A node logs the reason only at the duty's deadline. Attestations and aggregates have a later deadline, so for those the devnet waits
+/// about an epoch.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The log messages that indicate a missed duty. Phalanx 0.7.0 and earlier use only `duty missed`, and suppress repeats of that warning, so

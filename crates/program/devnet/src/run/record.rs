@@ -17,8 +17,10 @@ pub(super) struct Record {
     pub(super) right_heads: Option<Fraction>,
     /// The counts of attestations with a wrong head, target or source, if known.
     pub(super) wrong_votes: Option<WrongVotes>,
-    /// Whether it is known when the cluster's signed messages, such as attestations, reached the chain. False on a real chain, where the
-    /// devnet sees only what the blocks include.
+    /// Whether this record has arrival times for the cluster's signed messages, such as attestations.
+    ///
+    /// The embedded chain notes when each message arrives. With an external beacon node, the devnet sees only the blocks, which do not show
+    /// when a message arrived.
     pub(super) is_timed: bool,
 }
 

@@ -120,7 +120,11 @@ impl Remote {
         Record { due, block, sync_bits, right_heads: None, wrong_votes: None, is_timed: false }
     }
 
-    /// Adds the slot's sync committee messages to `due`, and returns the fraction included. Only the next slot's block can include them.
+    /// Adds one entry to `due`, the list of expected duties with their outcomes, for each of the cluster's sync committee members in
+    /// `slot`. Returns the fraction of their signatures that the chain included.
+    ///
+    /// Only the next slot's block can include these signatures. If that block is missing, or its epoch's duties are unknown, this adds
+    /// nothing and returns `None`.
     fn add_sync(&self, slot: Slot, due: &mut Vec<Due>) -> Option<Fraction> {
         let next = Slot(slot.0 + 1);
         self.inclusion.block(next).filter(|_| self.inclusion.has_duties(self.spec().epoch_of(next)))?;
@@ -143,10 +147,11 @@ impl Remote {
     }
 }
 
-/// Converts a duty's outcome on an external chain into the record that the devnet's report uses, a `Due`.
+/// Returns the devnet report's record of one duty on an external chain, where the devnet knows only whether a block included the duty's
+/// message.
 ///
-/// An external beacon node does not reveal when the duty's signed message reached it. So the arrival time is a placeholder: 0 if a block
-/// included the message, and `None` otherwise.
+/// The record also has a field for when the message reached the chain, but an external beacon node does not reveal that time. The field
+/// gets a dummy `Some(0)` if the message was included, and `None` otherwise.
 fn known(kind: DutyKind, duty: &ExpectedDuty) -> Due {
     let arrived_ns = duty.is_included.then_some(0);
     Due {

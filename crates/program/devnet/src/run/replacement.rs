@@ -27,7 +27,8 @@ use crate::vc::UnsignedDataLog;
 pub(super) enum Replacement {
     /// The key ceremony that creates key shares for the new set of operators is running.
     Ceremony(JoinHandle<Result<(PathBuf, Lock), Error>>),
-    /// The nodes with the new key shares are running, and are waiting for the epoch in which they take over signing from the old nodes.
+    /// The key ceremony has finished, and a second set of node processes has started with the new key shares. The old nodes keep signing
+    /// until their last epoch, and the new nodes then take over.
     Waiting(Box<NextCluster>),
 }
 

@@ -213,8 +213,10 @@ impl Report {
         writeln!(f, "slashable          {}", counts.slashable)
     }
 
-    /// Lists all problems for the JSON report, with one line per missed duty. Misses that an overloaded machine explains share a single
-    /// line.
+    /// Lists the run's problems for the JSON report.
+    ///
+    /// Duties that were missed while the machine was overloaded are summarised in one line. Every other missed duty gets its own line, up
+    /// to `MAX_LINES`.
     fn problem_lines(&self) -> Vec<String> {
         const MAX_LINES: usize = 64;
 

@@ -19,7 +19,8 @@ pub(super) struct Timing {
     /// How long the cluster took to deliver each attestation to the mock chain. Measured from when a quorum of running nodes had the slot's
     /// block, or from when attestations were due, whichever was earlier.
     pub(super) attestations: Latencies,
-    /// The time from when the first beacon node built a block until the signed block arrived.
+    /// Each slot's block latency: from the earliest time at which any mock beacon node had built a block, until the mock chain received the
+    /// signed block.
     pub(super) blocks: Latencies,
     /// The slots whose blocks arrived too late to propagate before attestations were due, and by how many milliseconds.
     pub(super) late: Vec<(Slot, i64)>,

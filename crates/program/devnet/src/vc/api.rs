@@ -194,7 +194,8 @@ pub(super) struct Dependent<T> {
     pub(super) data: T,
 }
 
-/// The format of a response body, according to its headers.
+/// What a response's headers say about its body: whether it is SSZ, which fork it belongs to, and whether it is a block without its
+/// execution payload.
 #[derive(Clone, Debug)]
 pub(super) struct Form {
     pub(super) is_ssz: bool,

@@ -15,8 +15,10 @@ pub struct SlotOutcome {
     pub proposal: Option<Proposed>,
     /// When the first beacon node had built a block, nanoseconds after the slot's start.
     pub built_ns: Option<i64>,
-    /// The number of the mock beacon node that produced the block on request. Several can produce the same block if it comes from an
-    /// external builder. This is then the lowest of their numbers.
+    /// The ID (`BeaconNode::number`) of the mock beacon node that built the slot's proposed block. `None` if no block was proposed, or no
+    /// mock beacon node built it.
+    ///
+    /// Several beacon nodes can return the same block from an external builder. The lowest ID is then used.
     pub built_by: Option<u8>,
     /// Counts of the attestations that disagree with the canonical chain, including rejected ones.
     pub wrong_votes: WrongVotes,

@@ -25,7 +25,8 @@ pub struct Proposed {
     pub proposer: ValidatorIndex,
     /// The fee recipient; the zero address if the proposer's client sent none.
     pub fee_recipient: Address,
-    /// Whether the block was submitted blinded or, since Gloas, contains a builder's bid.
+    /// True if the block was submitted blinded. From Gloas on, also true if the block contains an external builder's bid. A self-built
+    /// Gloas block does not count.
     pub blinded: bool,
     /// The number of blobs in the block.
     pub blobs: usize,

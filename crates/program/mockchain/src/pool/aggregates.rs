@@ -42,7 +42,7 @@ impl AggregatePool {
         }
     }
 
-    /// Drops everything that is too old for a block.
+    /// Drops the aggregates of all slots before `slot`.
     pub(crate) fn forget_before(&mut self, slot: Slot) {
         self.votes = self.votes.split_off(&slot);
     }

@@ -72,8 +72,10 @@ pub(super) async fn liveness(
     Ok(data(validators.iter().zip(live).map(say).collect::<Vec<Value>>()))
 }
 
-/// Returns the dependent root of the epoch's duties, as this beacon node sees it. A node that no longer follows the chain still serves the
-/// chain's duties, but with a root from its own branch.
+/// Returns the dependent root that this mock beacon node reports with the duties of `epoch`.
+///
+/// If the mock simulates being stuck or forked, the root is derived from its own head. The duties themselves still come from the canonical
+/// chain.
 fn dependent_root(chain: &Served, state: &ChainState, epoch: Epoch) -> Root {
     let node = chain.node();
     if node.behaviour.view == View::Current {

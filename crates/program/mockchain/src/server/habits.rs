@@ -12,8 +12,8 @@ use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
-/// How long a rewards request keeps the mock beacon node busy, in eighths of a slot. The longer `REPLAY_STEPS`, in the same unit, applies
-/// instead if the node simulates replaying blocks to rebuild an old state. Neither value is based on measurements.
+/// How long a rewards request blocks a mock beacon node that imitates a consensus client with this quirk, in eighths of a slot. The mock
+/// serves no other request in that time. Neither this value nor `REPLAY_STEPS` is based on measurements.
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 

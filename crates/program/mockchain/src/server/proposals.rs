@@ -109,7 +109,8 @@ pub(super) async fn produce_v4(
     produce_apart(&chain, &headers, slot, query, Builder::Public, None).await
 }
 
-/// Produces a Gloas block for the POST form of the request. The builder configuration in the body and the fork header are both required.
+/// Handles `POST /eth/v4/validator/blocks/{slot}`, which produces a Gloas block. The request must have an `Eth-Consensus-Version` header,
+/// and a builder configuration as its body.
 pub(super) async fn produce_v4_with_builders(
     State(chain): Api,
     headers: HeaderMap,
@@ -136,8 +137,8 @@ pub(super) async fn produce_v4_with_builders(
     produce_apart(&chain, &headers, slot, query, winner, winner_url).await
 }
 
-/// Responds to a block production request from Gloas on, when the block and its execution payload are separate objects. The response omits
-/// the payload unless `query.include_payload` is set.
+/// Responds to a request to produce a Gloas block. In Gloas, the execution payload is separate from the block. The response omits the
+/// payload unless `query.include_payload` is set.
 async fn produce_apart(
     chain: &Served,
     headers: &HeaderMap,

@@ -100,7 +100,8 @@ impl ValidatorMessage for ReceivedAggregate {
 }
 
 impl ChainState {
-    /// Checks all rules except signatures. Returns the attesters.
+    /// Validates an aggregate attestation's timing, committee, aggregation bits, aggregator and attestation data. Does not verify
+    /// signatures. Returns the validators whose bits are set.
     fn check_aggregate(
         &self,
         now_ns: i64,

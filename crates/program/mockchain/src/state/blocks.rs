@@ -62,8 +62,11 @@ pub(crate) struct BlockChecks {
 }
 
 impl BlockClaims {
-    /// Returns all of the block's signatures to verify, in the order of this struct's fields. An entry is `None` if it cannot be verified,
-    /// for example because it has no signers or an unknown one.
+    /// Returns the block's signatures as one list for verification. The order is: block signature, RANDAO reveal, attestations, exits, sync
+    /// aggregate, payload attestations.
+    ///
+    /// An entry is `None` if there are no keys to verify the signature against. Examples are a sync aggregate without participants, and an
+    /// exit of an unknown validator.
     pub(crate) fn list(&self) -> Vec<Option<Claim>> {
         let proposer = [Some(self.block.clone()), Some(self.randao.clone())];
         let operations = self.aggregates.iter().chain(&self.exits).cloned();

@@ -1,4 +1,4 @@
-//! The chain as a mock execution client sees it. The builders' transfers are the only transactions that move ETH.
+//! The chain as a mock execution client sees it. The only transactions that move ETH are builders' payments to proposers.
 
 use eth::{Address, Epoch, Hash32};
 
@@ -21,8 +21,8 @@ impl ChainState {
         Some(transfers.filter(|transfer| transfer.to == account).map(Transfer::wei).sum())
     }
 
-    /// Returns the hash of the canonical payload that contains `transaction`, the hash of a builder's payment to a proposer. Other
-    /// transactions are not searched.
+    /// Finds the canonical payload that contains the transaction with the hash `transaction`, and returns the payload's block hash. Only
+    /// builders' payments to proposers are searched.
     pub(crate) fn payload_with(&self, transaction: Hash32) -> Option<Hash32> {
         let has_it =
             |block: &&Block| transfer_in(block).is_some_and(|transfer| transfer.hash() == transaction);
@@ -30,8 +30,10 @@ impl ChainState {
         Some(block.execution.hash)
     }
 
-    /// Returns the beacon block of the payload with the execution block hash `payload`, followed by those of the payload's ancestors,
-    /// latest first. Returns `None` if the chain has no payload with that hash.
+    /// Walks the execution chain backwards from the execution block with the hash `payload`. Returns the beacon block that each execution
+    /// block belongs to, latest first, as far back as blocks are still in memory.
+    ///
+    /// Returns `None` if no execution block has that hash.
     fn executed_until(&self, payload: Hash32) -> Option<Vec<&Block>> {
         let tip =
             self.tree.latest_first().find(|block| block.execution.hash == payload && block.has_payload())?;

@@ -1,5 +1,7 @@
-//! Validates voluntary exits (`process_voluntary_exit`) and applies them. Genesis validators need no minimum age, because
-//! `SHARD_COMMITTEE_PERIOD` is longer than most of these chains run.
+//! Validates voluntary exits (`process_voluntary_exit`) and applies them.
+//!
+//! The spec lets a validator exit only after it has been active for `SHARD_COMMITTEE_PERIOD` epochs. Most mock chains do not run that long,
+//! so this rule is waived for genesis validators.
 
 use std::collections::BTreeSet;
 
@@ -102,7 +104,8 @@ impl ChainState {
         exit_epoch
     }
 
-    /// Exits that no block of the parent's branch has included.
+    /// Returns the voluntary exits to put into a new block that builds on `parent`, up to the limit per block. These are the submitted
+    /// exits that neither `parent` nor any of its ancestors includes.
     pub(super) fn waiting_exits(&self, parent: &Root) -> Vec<SignedVoluntaryExit> {
         let waiting = self.exits.iter().filter(|(validator, _)| !self.is_leaving(**validator, parent));
         waiting.map(|(_, exit)| exit.signed).take(EXITS).collect()

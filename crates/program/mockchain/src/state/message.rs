@@ -25,7 +25,8 @@ pub(crate) trait ValidatorMessage {
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken;
 }
 
-/// The result of adding a message to the state: whether it is new, and the event to publish.
+/// The result of submitting a validator's signed message, such as an attestation, to the mock chain. On success, it says whether the
+/// message is new, and holds any event to send to the chain's subscribers.
 pub(crate) type Taken = Result<(Seen, Option<Event>), Rejection>;
 
 /// A signature to verify, with its public keys and signing root. If there are several keys, the signature is verified as an aggregate. If

@@ -164,14 +164,16 @@ impl ChainState {
     }
 }
 
-/// Returns one `(aggregator, message)` pair for each aggregate expected from a committee. `came` holds the messages that arrived. `members`
-/// lists the committee's distinct validators, and `positions` is its size. A validator can hold several positions in a sync subcommittee.
+/// Lists the aggregates that a committee should have produced, as pairs of the aggregator and the aggregate that arrived from it.
 ///
-/// The spec aims for 16 aggregators, and its formula selects every member if there are fewer than 32 positions. Each member then has a
-/// pair, with `None` for a missing message.
+/// `came` holds the aggregates that arrived. `members` lists the committee's distinct validators. `positions` is the committee's size,
+/// which can be larger because a validator can hold several positions in a sync subcommittee.
 ///
-/// In a larger committee, the aggregators are not known in advance, so each received message has a pair. If none arrived, a single `(None,
-/// None)` stands for the missed duty.
+/// With fewer than 32 positions, the spec selects every member as an aggregator. So each member gets a pair, with `None` if its aggregate
+/// is missing.
+///
+/// In a larger committee, the aggregators are not known in advance, so there is one pair for each aggregate that arrived. If none arrived,
+/// a single `(None, None)` stands for the missed duty.
 fn due<T: Copy>(
     members: &[ValidatorIndex],
     positions: usize,

@@ -56,7 +56,8 @@ impl ValidatorMessage for PayloadAttestationMessage {
 }
 
 impl ChainState {
-    /// Returns the slot's current payload attestation data at a beacon node with this head. `None` if the slot has no block.
+    /// Returns the payload attestation data for `slot` that a beacon node would serve now if its head were `head`. `None` if the branch of
+    /// `head` has no block in `slot`.
     pub(crate) fn payload_attestation_data(
         &self,
         now_ns: i64,

@@ -44,11 +44,11 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Checks a payload that the chain already has, and that is submitted again. The beacon node needs its blobs, as for a first
-    /// submission. So this rejects it if the request has no blobs and this beacon node did not build it.
+    /// Rejects a resubmitted payload if the request has no blobs and the receiving beacon node did not build the payload. Such a beacon
+    /// node has no blobs to publish. It would reject a first submission for the same reason.
     ///
     /// The rejection does not mean that the sender misbehaved. A Phalanx node may resubmit a payload because its own beacon node has not
-    /// seen it yet.
+    /// seen the payload yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)

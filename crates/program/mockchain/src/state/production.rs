@@ -92,11 +92,13 @@ impl ChainState {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
 
-    /// Records that a mock beacon node has built the block with this `root`.
+    /// Records that a mock beacon node has built the block with this `root`. The block is ready at `ready_ns`, in nanoseconds since
+    /// genesis.
     ///
-    /// `kept` is the full unsigned block, if it is needed later. Before Gloas, a builder's block is needed to unblind the signed block, and
-    /// is kept until the end of the next epoch. From Gloas on, a block is needed to serve its payload, and is dropped once a later slot's
-    /// block is stored.
+    /// `kept` is the full unsigned block, which the caller passes if the chain will need it later:
+    ///
+    /// - Before Gloas, a builder's block is needed to unblind the signed block. It is stored until the end of the next epoch.
+    /// - From Gloas on, a self-built block is needed to serve its payload. It is dropped when a block for a later slot is stored.
     pub(crate) fn note_built(
         &mut self,
         request: &BlockRequest,

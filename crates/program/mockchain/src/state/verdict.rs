@@ -11,8 +11,9 @@ use super::super::verdict::{Departure, Duty, Miss, Verdict};
 use super::ChainState;
 
 impl ChainState {
-    /// Adds the performed and missed duties of the slots before `end` to `verdict`, the report on the user's validators. Skips slots that
-    /// were already counted.
+    /// Adds the performed and missed duties of the slots before `end` to `self.verdict`. Skips slots that were already counted.
+    ///
+    /// `self.verdict` is the report that `phalanx rehearsal` gives its user. It leaves out the validators that the mock chain runs itself.
     pub(crate) fn count_duties_until(&mut self, end: Slot) {
         for slot in (self.verdict.counted_until_slot..end.0).map(Slot) {
             let (proposer, block) =

@@ -11,10 +11,11 @@ use eth::Root;
 use super::ChainClient;
 
 impl ChainClient {
-    /// Looks up `block` on the beacon nodes, and returns the result as an engine input.
+    /// Asks the beacon nodes whether they know `block` and have verified it, and where it lies relative to their head. Returns the result
+    /// as an `Input::BlockChecked` for the duty engine.
     ///
-    /// `block` comes from a value that was proposed for `duty`. For an attestation it is the head block, and for a block proposal it is the
-    /// parent.
+    /// The engine needs this to validate what a consensus leader proposes for `duty`. `block` is either the head that a proposed
+    /// attestation votes for, or the parent of a proposed block.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);

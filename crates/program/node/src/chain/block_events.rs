@@ -7,7 +7,8 @@ use eth::{Root, Slot, Spec};
 use serde::Deserialize;
 use telemetry::metrics::BlockMetrics;
 
-/// The block-related event topics other than heads. A beacon node that does not support one of them still sends the others.
+/// The Beacon API event topics that feed the block and reorg metrics. If a beacon node does not support one of these topics, the node
+/// subscribes to the rest.
 pub(super) const TOPICS: [&str; 3] = ["block", "block_gossip", "chain_reorg"];
 
 /// The fields that the `block` and `block_gossip` events have in common.
@@ -35,7 +36,8 @@ impl BlockWatch {
         BlockWatch { metrics, seen: None }
     }
 
-    /// Updates the metrics for an event with one of [`TOPICS`].
+    /// Updates a beacon node's metrics from one of its events. A `block_gossip` event records how far into the slot the beacon node first
+    /// saw a block, and a `block` event records when it imported the block. A `chain_reorg` event records the reorg's depth.
     pub(super) fn note_event(
         &mut self,
         beacon_node: &str,

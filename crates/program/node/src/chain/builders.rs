@@ -52,10 +52,10 @@ impl Builders {
     ///
     /// Unless the operator has chosen a factor, these defaults apply:
     ///
-    /// - `u64::MAX` before Gloas: any bid wins, because bids come from relays that the operator chose.
-    /// - 100 from Gloas on: a bid must pay more than the local payload, because anyone may bid.
-    /// - 100 before Gloas too, if `builder-api` is unset and the node uses builders only because most operators do. This operator never
-    ///   agreed to accept lower bids.
+    /// - Before Gloas, `u64::MAX`. Any bid wins, because bids come from relays that the operator chose.
+    /// - Before Gloas with `builder-api` unset, 100. Such a node uses builders because most of the cluster's operators have enabled them.
+    ///   Its own operator never agreed to accept a bid that pays less than the local payload.
+    /// - From Gloas on, 100. Anyone may bid, so a bid must pay more than the local payload.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
@@ -92,11 +92,11 @@ impl ChainClient {
         requests
     }
 
-    /// Stores `requests` for use in their proposal slots. Each is a proposer's signed authorisation to request a bid from one builder
-    /// (Gloas).
+    /// Stores `requests` until their proposal slots, and submits them to the beacon nodes' builder preferences API (Gloas). Each request is
+    /// a proposer's signed authorisation to ask one builder for a bid.
     ///
-    /// Also submits each one to the beacon nodes' builder preferences API, with the builder's URL and its `trusted_gwei` setting. That
-    /// setting caps how much a payment that the builder merely promises can add to its bid's value.
+    /// Each submission also has the builder's URL, and the `trusted_gwei` configured for that builder. A builder can promise a payment that
+    /// the protocol does not enforce. The beacon node counts such a promise only up to `trusted_gwei`.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,

@@ -1,12 +1,12 @@
 //! Finds the cluster's blocks, attestations and sync committee messages that are on chain although this node did not publish them.
 //!
-//! Peers may complete a duty without this node: their partial signatures arrived here late or never, or the local beacon node accepted
-//! nothing. This module tells the duty engine that such a duty was published (`Input::Published`), before the engine would report it as
-//! missed.
+//! Peers can complete a duty without this node. Their partial signatures may have arrived here too late, or this node's beacon node may
+//! have rejected the signed message. The duty engine would report such a duty as missed, so this module first tells the engine that the
+//! duty was published (`Input::Published`).
 //!
-//! Before Gloas this is the usual case for a block, because it is published by the node that has its execution payload. A head event
-//! reveals that block immediately. Without a head event, this module requests the block's header in the last sixth of the slot, because the
-//! engine reports the proposal's outcome when the slot ends.
+//! Before Gloas, it is normal for a peer to publish the cluster's block, because the node that has the execution payload does the
+//! publishing. A head event reveals such a block immediately. If no head event arrives, this module requests the block's header in the last
+//! sixth of the slot, because the engine reports the proposal's outcome when the slot ends.
 
 use std::collections::BTreeSet;
 
@@ -52,8 +52,8 @@ impl ChainClient {
         }
     }
 
-    /// Checks which of the pending duties in `open` were completed on chain by the block in `slot`. Reports each of those to the duty
-    /// engine as published, through `inputs`.
+    /// Searches the block of `slot` for the pending duties in `open`. A duty is found if it is the proposal of that block, or if the block
+    /// includes the duty's messages. Reports each duty found to the duty engine as published, through `inputs`.
     pub(crate) async fn search_block(self, slot: Slot, mut open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
         // By its root a block is found even if it came too late to become the head, and at any of the beacon nodes.
         if let Some(position) = open.iter().position(|open| open.duty == Duty::new(slot, DutyKind::Proposer))
@@ -75,8 +75,10 @@ impl ChainClient {
         }
     }
 
-    /// Returns the pending duties that this slot's block shows to be complete: its own proposal, and the attestations and sync committee
-    /// messages that it includes. The block is fetched only if it could complete one of the duties.
+    /// Returns the duties in `open` that the block of `slot` proves to be done. These can be the proposal of that block, and the
+    /// attestations and sync committee messages that the block includes.
+    ///
+    /// Does not fetch the block if none of the duties could appear in it.
     pub(super) async fn find_done_duties(
         &self,
         slot: Slot,

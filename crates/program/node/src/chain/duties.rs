@@ -88,10 +88,11 @@ impl ChainClient {
         if root.is_zero() { None } else { Some(root) }
     }
 
-    /// Returns the cluster's validators by validator index, or `None` if no beacon node has provided the indices yet.
+    /// Returns the cluster's validators by validator index, for use in the duty requests `requests`. `None` if no beacon node has provided
+    /// the indices yet.
     ///
-    /// If the epoch's duties were already requested in the current slot, the cached indices are reused, because looking them up is the
-    /// node's most expensive beacon node query.
+    /// Each fetch of duties normally starts a refresh of the indices, which is the node's most expensive beacon node query. If `requests`
+    /// repeats a fetch from the same slot, the cached indices are used without a refresh.
     async fn indices_for(&self, requests: &DutyRequests) -> Option<Indices> {
         let known = self.known_indices();
         if requests.is_repeated && !known.is_empty() {
@@ -114,8 +115,10 @@ impl ChainClient {
         indices
     }
 
-    /// Updates the flag that tells `phalanx status` that some of the current epoch's duties could not be fetched. A retry may succeed, so
-    /// the flag is not set until both the slot of the first request and the epoch's first slot are over.
+    /// Updates the flag that tells `phalanx status` that some of the current epoch's duties could not be fetched.
+    ///
+    /// A retry may soon succeed, so the flag is never set during the epoch's first slot. Nor is it set during the slot in which the node
+    /// first requested these duties, which can be later, for example after a restart.
     fn show_lacking_duties(&self) {
         let spec = &self.config.spec;
         let slot = self.current_slot();
@@ -190,8 +193,10 @@ impl ChainClient {
         false
     }
 
-    /// Updates the beacon nodes' subscriptions for newly fetched proposer and attester duties. `ended` lists the kinds of duty whose
-    /// requests have just finished. A kind is handled only if it is in that list and its request succeeded.
+    /// Updates the beacon nodes' subscriptions for the proposer and attester duties that have just been fetched.
+    ///
+    /// Each kind of duty is fetched by its own request. `ended` lists the kinds whose fetch has just finished. Kinds that are not listed,
+    /// or whose fetch failed, are skipped.
     fn subscribe_duties(&self, duties: &EpochDuties, ended: &[DutyKind]) {
         let is_new = |kind| ended.contains(&kind) && !duties.unknown.contains(&kind);
         if is_new(DutyKind::Proposer) {

@@ -29,10 +29,13 @@ use super::{ChainClient, id};
 /// The maximum interval between sync status requests.
 const BETWEEN_POLLS: Duration = Duration::from_secs(6);
 
-/// Epochs between two requests for the names of a beacon node's clients. An execution client can change without a reconnect.
+/// The number of epochs after which a beacon node that has named its consensus and execution client software is asked again.
+///
+/// The request has to be repeated, because the execution client can be replaced while this node's connection to the beacon node stays open.
 const BETWEEN_NAMES_EPOCHS: u32 = 16;
 
-/// The number of slots between peer count requests to a beacon node that is behind, since a lack of peers may be the cause.
+/// How often to request the peer count of a beacon node that is behind, in slots. A lack of peers may be why the beacon node is behind, so
+/// its count is refreshed more often than usual.
 const BETWEEN_PEERS_BEHIND_SLOTS: u32 = 4;
 
 /// The interval between log reminders about a beacon node that remains unhealthy.
@@ -51,8 +54,9 @@ struct Outage {
 pub(super) struct Findings {
     /// The latest sync status of each polled endpoint, or `None` if the request failed.
     statuses: BTreeMap<usize, Option<Syncing>>,
-    /// The endpoints whose latest status is optimistic although the previous one was not. Under Gloas, Grandine is briefly optimistic in
-    /// every slot, so a single such response does not count as unsynced.
+    /// The indices of the beacon nodes that reported being optimistic in their latest sync status poll, but not in the poll before.
+    ///
+    /// These beacon nodes do not count as unsynced for being optimistic, because under Gloas, Grandine is briefly optimistic in every slot.
     briefly_optimistic: BTreeSet<usize>,
     /// For each synced endpoint, the slot since which its polls have reported it as synced.
     synced_since: BTreeMap<usize, Slot>,
@@ -62,7 +66,7 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Records the result of a sync status poll made in `slot`.
+    /// Records the sync status that the beacon node at index `position` reported in `slot`. `status` is `None` if the request failed.
     pub(super) fn note_status(&mut self, position: usize, status: Option<Syncing>, slot: Slot) {
         let was_verified =
             matches!(self.statuses.get(&position), Some(Some(previous)) if !previous.is_optimistic);
@@ -89,8 +93,11 @@ impl Findings {
         !(status.is_syncing || stays_optimistic || status.el_offline || has_stalled)
     }
 
-    /// Returns how many slots the beacon node at index `position` lags behind the best head among this node's and its peers' beacon nodes.
-    /// `None` unless the lag is enough for `Condition::Behind` (two slots) and some operator's node has reported a later head.
+    /// Returns how many slots the beacon node at index `position` lags behind the best head among the cluster's beacon nodes. `None` if the
+    /// lag is too small for `Condition::Behind` (two slots).
+    ///
+    /// Also `None` unless some cluster node, which may be this one, has reported a later head than the beacon node's. This rules out a
+    /// beacon node that is only behind the clock, as when the whole chain has stalled.
     fn slots_behind_peers(&self, position: usize) -> Option<u64> {
         let own = self.overview.local.get(position)?;
         let mut heads = self.overview.reports.iter().flatten().map(|report| report.head_slot);
@@ -160,8 +167,10 @@ impl ChainClient {
         }
     }
 
-    /// Polls the endpoint's peer count and client names, which rarely change. Each is requested when due, right after a successful sync
-    /// status poll.
+    /// Keeps polling the beacon node at index `position` for its peer count and the names of its client software.
+    ///
+    /// The loop wakes when `responded` signals that a separate sync status poll has succeeded. Both values rarely change, so each is
+    /// requested only if its own interval has passed or the beacon node's event stream has reconnected.
     async fn poll_peers_and_clients(
         &self,
         position: usize,
@@ -247,7 +256,8 @@ impl ChainClient {
         Some(status.head_slot)
     }
 
-    /// The endpoints that have been synced from this slot until now, the best one first.
+    /// Returns the beacon nodes that have been in sync without interruption since `slot`. Each is given as its index in the configured
+    /// list. They are sorted in the order in which this node currently queries them.
     pub(super) fn synced_since(&self, slot: Slot) -> Vec<usize> {
         let mut positions = self.config.client.positions();
         let findings = self.state.endpoints.lock();

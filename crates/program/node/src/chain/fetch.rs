@@ -139,8 +139,10 @@ impl ChainClient {
         }
     }
 
-    /// Fetches the slot's attestation data. If `source` selects one of several beacon nodes, the request gets a longer timeout. The beacon
-    /// nodes' source and target checkpoints are put to a vote, and a slow node must still count in it.
+    /// Fetches the slot's attestation data. `source` is the beacon node that `client` is pinned to, if any.
+    ///
+    /// The timeout is longer if `source` is set and several beacon nodes are configured. The response is then one vote in a majority
+    /// decision on the checkpoints, and a slow beacon node should not lose its vote.
     async fn fetch_attestation_data(
         &self,
         client: &Client,
@@ -174,7 +176,11 @@ impl ChainClient {
         }
     }
 
-    /// Records the block in the metrics, unless another beacon node has built a better one for the duty.
+    /// Updates two metrics for a fetched block: whether the block came from a builder, and whether a locally built block pays the expected
+    /// fee recipient.
+    ///
+    /// Several beacon nodes may each return a block for the duty. The metrics describe the block with the highest total reward, so this
+    /// does nothing if an earlier block paid at least as much.
     fn record_block_metrics(&self, duty: Duty, key: GroupKey, produced: &ProducedBlock, info: &FetchInfo) {
         let pays_gwei = info.payload_gwei.unwrap_or(0).saturating_add(info.consensus_gwei.unwrap_or(0));
         if !self.state.fetches.lock().note_block_value(duty, pays_gwei) {
@@ -206,7 +212,10 @@ impl ChainClient {
         Ok(Content::Aggregator(Arc::new(set)))
     }
 
-    /// Fetches the wanted contributions, with one request per distinct pair of subcommittee and block.
+    /// Fetches the sync committee contributions that the cluster's aggregators need in `slot`, and returns them grouped by aggregator.
+    ///
+    /// Aggregators that need the same subcommittee and block root share one request. A contribution that cannot be fetched is left out. The
+    /// call fails only if all requests fail.
     async fn fetch_contributions(
         &self,
         client: &Client,

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use duty::{BeaconNodeId, Duty};
 
-/// The maximum number of duties whose fetch results `FetchLog` keeps. This is enough because a duty's requests end within an epoch, and a
-/// slot has at most one duty of each kind.
+/// The maximum number of duties whose fetch results `FetchLog` keeps.
+///
+/// A duty's requests end within an epoch. Five kinds of duty fetch data, each at most once per slot, so an epoch of 32 slots has at most
+/// 160 such duties.
 const KEPT_DUTIES: usize = 256;
 
 /// Tracks the attempts to fetch each recent duty's data from the beacon nodes, so that each duty is logged and measured only once.
@@ -34,16 +36,18 @@ impl FetchLog {
         self.0.entry(duty).or_default()
     }
 
-    /// Records that one of the individually queried beacon nodes has returned this duty's data. The duty can go ahead, so errors from the
-    /// other beacon nodes are no longer logged for it.
+    /// Records that a beacon node has returned this duty's data. Used when each beacon node gets its own request, rather than one request
+    /// failing over between them. The duty can go ahead, so errors from the other beacon nodes no longer cause a warning.
     pub(super) fn note_served(&mut self, duty: Duty) {
         self.fetches_of(duty).is_settled = true;
     }
 
-    /// Records a failed fetch for `duty`. Once every beacon node in `in_use` has failed, returns all their errors, joined for logging.
-    /// Returns `None` if the errors were returned before, or if a beacon node has served the duty.
+    /// Records that the beacon node `source` failed to return the data for `duty`. If every beacon node in `in_use` has now failed, returns
+    /// all their errors, joined for logging. Otherwise returns `None`.
     ///
-    /// A `source` of `None` means that the request has already tried every available beacon node.
+    /// A `source` of `None` stands for a request that has already tried every available beacon node, so it counts as all of them failing.
+    ///
+    /// This method returns a duty's errors at most once, and not at all after a beacon node has served the duty.
     pub(super) fn note_failed(
         &mut self,
         duty: Duty,

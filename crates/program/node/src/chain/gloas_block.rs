@@ -1,5 +1,9 @@
-//! Requests Gloas blocks, and falls back to a request without builders so that a faulty builder cannot cause a missed proposal. Also looks
-//! up the parent block's payload.
+//! Requests Gloas blocks from a beacon node.
+//!
+//! The first request lists the builders to get bids from. If that request fails, is slow or returns an unusable bid, a second request lists
+//! no builders. That way a faulty builder cannot cause a missed proposal.
+//!
+//! Also looks up the parent block's payload hash, which shows whether a new block builds on its parent's payload.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -22,33 +26,36 @@ const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// after this timeout the block is returned without the hash. The hash shows whether the new block builds on its parent's payload.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to keep waiting for a slow block request with builders, after the fallback request without builders has returned a block.
+/// How much longer to wait for a slow block request that includes builders' bids, after a second request without builders has supplied the
+/// block.
 ///
-/// The late block is never proposed. It is only compared with the fallback's block: if they are identical, falling back made no difference.
-/// A beacon node would return an identical block almost at once, having built it already. So a timeout counts as a loss of the builders'
-/// bids.
+/// The late block is never proposed, only compared. Some beacon nodes build one block per slot and return it at once for every request.
+/// Equal blocks thus show that no bids were lost. After a timeout, `phalanx status` reports the bids as lost.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether builders' bids had a chance to be chosen for a block.
+/// Whether a block request that lists builders worked, so that the cluster could benefit from their bids.
 ///
-/// The node first asks the beacon node for a block, listing the builders to get bids from. If that request returns a usable block, the bids
-/// were `Considered`. If it fails or returns a worthless bid, the node falls back to a request without builders, and they are `Lost`.
+/// `Considered` means that the request returned a usable block. `Lost` means that the request failed, or that the winning bid relied on a
+/// builder whom the cluster does not trust to pay. In the `Lost` case, a second request is sent without builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// The node has used the block from its fallback request, which lists no builders, while the original request with builders is still
-    /// pending. Only the response to the original request will show whether any bids were lost.
+    /// It is not known yet whether the node has missed out on builders' bids. The beacon node was slow to respond to the request that lists
+    /// builders, so the node used the block from a second request without builders. Nothing was missed if the first request still returns
+    /// the same block.
     Unknown,
 }
 
 impl ChainClient {
-    /// Waits for `production` to return a block. Also returns the payload hash that the block's parent committed to, so that the duty
-    /// engine can tell whether the new block builds on that payload. From Gloas on, a block may skip its parent's payload and build on an
-    /// older one.
+    /// Waits for `production` to return a block, and also returns the payload hash of the block's parent.
     ///
-    /// The parent is nearly always `head`, so its hash is looked up while the block is being built. The hash is `None` if the parent is
-    /// another block or predates Gloas, or if the lookup fails or is too slow.
+    /// From Gloas on, a block may skip its parent's payload and build on an older one. The duty engine needs the parent's payload hash to
+    /// detect that.
+    ///
+    /// The parent is not known until the block is built, but it is nearly always `head`. To save time, the payload hash of `head` is looked
+    /// up during the build. The returned hash is `None` if the parent is another block or predates Gloas, or if the lookup fails or is too
+    /// slow.
     pub(super) async fn with_parents_payload(
         &self,
         client: &Client,
@@ -166,15 +173,17 @@ impl ChainClient {
         self.config.status.update(|state| state.note_bids(slot, lost));
     }
 
-    /// Returns the block from the `with_builders` request, or else from the fallback request `without_builders`. The fallback covers beacon
-    /// nodes that fail to skip a builder that hangs, sends garbage or signs with the wrong key.
+    /// Returns the block from the `with_builders` request, or else from the fallback request `without_builders`.
     ///
-    /// The fallback is sent if `with_builders` fails or returns a worthless bid. If `with_builders` is just slow, two timeouts apply, both
-    /// counted from its start:
+    /// A builder may hang, send garbage or sign with the wrong key. A beacon node should then skip the builder, but some fail the whole
+    /// request. So the fallback is sent in these cases:
     ///
-    /// 1. After `BUILDERS_TIMEOUT`, the fallback is sent.
-    /// 2. After `BIDS_TIMEOUT_MS`, the fallback's block may be used. This is later, because a beacon node may spend all of
-    ///    `BUILDERS_TIMEOUT` waiting for builders.
+    /// - `with_builders` fails.
+    /// - `with_builders` returns a bid that is only a promise from a builder that the cluster does not trust.
+    /// - `with_builders` has not responded after 1 second (`BUILDERS_TIMEOUT`).
+    ///
+    /// In the last case, the fallback's block is not used until 1.2 seconds (`BIDS_TIMEOUT_MS`) after the start. A healthy beacon node may
+    /// wait a full second for bids, and needs the extra time to build the block.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,

@@ -21,7 +21,8 @@ use super::{ChainClient, id, slashings};
 /// How many head events may be forwarded in a burst before the rate limit applies.
 const BURST: u32 = 16;
 
-/// The sustained rate limit for one beacon node's head events, per slot.
+/// How many times per slot, on average, one beacon node's head events may be forwarded. Short bursts may exceed this rate. Events above the
+/// limit are delayed, and only the latest of each topic is kept.
 const HEADS_A_SLOT: u32 = 48;
 
 /// The minimum interval between warnings about one beacon node's malformed events.
@@ -45,8 +46,10 @@ struct Pacer {
     /// arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// The earliest time at which the rate limit allows the waiting head events to be forwarded. Each forwarding moves it later by the rate
-    /// limit's interval, `delay`. After an idle period it lies in the past, which allows a short burst.
+    /// The earliest time at which the `waiting` events may be forwarded.
+    ///
+    /// Each forwarding adds `delay` to `free_at`. After an idle period `free_at` is in the past, which allows up to `BURST` forwardings
+    /// without a wait.
     free_at: Instant,
 }
 
@@ -58,8 +61,10 @@ impl Pacer {
         pacer
     }
 
-    /// Returns the lower limit for `free_at`, the time at which the next head event may be forwarded. The further that time lies before
-    /// `now`, the more events can pass without delay. This limit allows at most `BURST` of them after an idle period.
+    /// Returns the earliest value that `free_at` may have at `now`. This limits a burst of head events to `BURST`.
+    ///
+    /// Events are forwarded whenever `free_at` is not in the future, and each forwarding adds `delay` to `free_at`. Without a lower limit,
+    /// a long idle period would leave `free_at` far in the past and allow a very long burst.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }

@@ -35,7 +35,8 @@ pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
     /// The slot of the next block to search for the attestations or sync committee messages that are still awaited.
     next: Slot,
-    /// Whether this duty's attestations or sync committee messages that no block has included were already counted in the metrics.
+    /// Whether the metrics have already counted this duty's overdue messages as left out of the chain. Prevents counting them again for
+    /// each later block.
     is_counted: bool,
 }
 

@@ -26,11 +26,11 @@ enum Unknown {
 impl ChainClient {
     /// Queries which validators were live in `epoch`, for the doppelganger check.
     ///
-    /// On a node restored from a backup, "none were live" is reported as unknown, so the node keeps waiting. The cluster may have replaced
-    /// its key shares since the backup, and the nodes with the new shares may just be offline. If old and new shares both sign, the
-    /// validator can get slashed.
+    /// On a node restored from a backup, a quiet epoch proves too little. The cluster may have replaced its key shares since the backup,
+    /// and the nodes with the new shares may just be offline. If old and new shares both sign, the validator can get slashed.
     ///
-    /// This exception ends once all peers or the operator confirm that the restored shares are current.
+    /// So if no validator was live, a restored node reports the result as unknown, and the check keeps waiting. The node does so until all
+    /// peers or the operator confirm that the restored shares are current.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {

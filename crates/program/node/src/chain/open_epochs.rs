@@ -69,8 +69,10 @@ pub(super) struct KnownDuties {
 }
 
 impl OpenEpochs {
-    /// Returns which of `kinds` to request now for `epoch`, and records their requests as in flight. Skips a kind whose request is already
-    /// in flight or got a response in this slot.
+    /// Returns which of `kinds` of duty to fetch from the beacon nodes now for `epoch`, and marks those requests as in flight. Skips a kind
+    /// whose request is already in flight, or got a response in `slot`.
+    ///
+    /// If `dependent_root` has changed, a reorg has made the epoch's earlier requests obsolete. No kind is skipped in that case.
     pub(super) fn begin(
         &mut self,
         epoch: Epoch,

@@ -20,10 +20,10 @@ use crate::config::OptionalRequests;
 /// Any other request costs 4.
 const EFFORT_A_SLOT: u32 = 48;
 
-/// How far into the next slot an optional beacon node request may run, in nanoseconds. An optional request is one that no duty depends on.
-/// If one runs longer, further optional requests are paused.
+/// How long after the end of its slot an optional beacon node request may still be running, in nanoseconds. A request is optional if no
+/// duty depends on it. If one runs longer, optional requests pause for some epochs.
 ///
-/// Blocks seldom arrive this early in a slot, so the request is unlikely to delay a block import.
+/// Blocks seldom arrive in the first second of a slot, so a request that ends by then is unlikely to delay a block import.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
 /// The initial and the maximum number of epochs for which optional beacon node requests pause after a slow response.
@@ -68,12 +68,13 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether `slot` is this node's turn to send requests that no duty depends on and that make the beacon node load a state, such as for
-    /// rewards. The cluster's nodes take turns, so that their beacon nodes are not all busy at once. Always true if an epoch has too few
-    /// slots for turns, as on a local test chain.
+    /// Whether `slot` is this node's turn to send expensive beacon node requests that no duty depends on, such as for rewards.
     ///
-    /// Callers skip an epoch's last slot, when beacon nodes prepare the next epoch. The order of turns shifts every epoch, so that the same
-    /// nodes do not always lose that turn.
+    /// The cluster's nodes take turns, so that their beacon nodes are not all busy at once. Always true if an epoch has too few slots for
+    /// turns, as on a local test chain.
+    ///
+    /// An epoch's last slot can be a node's turn too. But callers send nothing in that slot, because beacon nodes are preparing the next
+    /// epoch. The turns shift every epoch, so that the same nodes do not always lose out.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -91,9 +92,10 @@ struct BackoffWindow {
 }
 
 impl BackoffWindow {
-    /// Returns the next pause in optional beacon node requests, after one of them got a late response in epoch `now`. Each pause is twice
-    /// as long as the previous one, up to `longest` epochs. The length returns to its minimum if the previous pause ended at least its own
-    /// length ago.
+    /// Returns the next pause in optional beacon node requests, after one of them got a late response in epoch `now`.
+    ///
+    /// Each pause is twice as long as the previous one, up to `longest` epochs. A quiet period resets the length to its minimum. For
+    /// example, after a pause of 8 epochs, the reset takes 8 more epochs without a late response.
     fn next(self, now: Epoch, longest: u64) -> BackoffWindow {
         let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
         let epochs = (2 * last).max(BACKOFF_EPOCHS.0).min(longest);
@@ -107,7 +109,8 @@ pub(crate) struct Pace {
     /// The budget left in this slot for beacon node requests that no duty depends on. A cheap request (`Effort::Lookup`), such as for a
     /// header, costs 1. Any other request costs 4.
     left: u32,
-    /// The deadline for starting an optional request in this slot, in nanoseconds since genesis. Later requests wait for another slot.
+    /// The deadline in this slot for starting an optional beacon node request, which is one that no duty depends on. In nanoseconds since
+    /// genesis. After the deadline, optional requests wait for another slot.
     until_ns: i64,
     /// The expected duration of the next request that makes the beacon node load a state, in nanoseconds. Based on the slowest recent such
     /// request.
@@ -128,16 +131,18 @@ impl Pace {
         }
     }
 
-    /// Caps at `epochs` the pause in optional requests that follows a slow beacon node response. Use this if the requested data would be
-    /// misleading when it goes unrefreshed for longer.
+    /// Limits the backoff to `epochs` epochs.
+    ///
+    /// After a slow beacon node response, a `Pace` stops sending its requests for a while, so that they do not delay duties. Use this limit
+    /// if the requested data becomes misleading after more than `epochs` epochs without a refresh.
     pub(crate) fn with_max_backoff(self, epochs: u64) -> Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a `Pace` for tests, which allows any number of optional beacon node requests at any time in a slot.
+    /// Creates a request pacer for tests that sends requests straight away, instead of rationing them and waiting for the end of a slot.
     ///
-    /// One limit remains: a request that needs a beacon state still waits for a slot that is this node's turn, unless the cluster has only
-    /// one node. The turns keep the cluster's beacon nodes from all being busy at once.
+    /// The exception is a request that needs a beacon state. Such a request waits for a slot in which it is this node's turn, as in
+    /// production.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
@@ -189,11 +194,14 @@ impl Pace {
         self.request_with_probe(effort, request, async { false }).await
     }
 
-    /// Like the method `request`, but tests whether a slow request is blocking the beacon node. If there is no response by the start of the
-    /// next slot, sends the cheap `probe` to the same beacon node.
+    /// Like `request`, sends a beacon node request that no duty depends on, or returns `Withheld` under the same rules. The difference is
+    /// that a slow response need not pause later requests.
     ///
-    /// A late response normally pauses all requests that no duty depends on. If the probe succeeds in time, there is no pause, because the
-    /// beacon node can evidently still serve duties.
+    /// The pause protects duties from a beacon node that serves nothing else during a slow request. `probe` tests for that. It should send
+    /// a cheap request to the same beacon node, and return true on success.
+    ///
+    /// `probe` runs if `request` is still pending when the next slot starts. If `probe` succeeds first, its finishing time decides whether
+    /// to pause.
     pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
@@ -247,11 +255,11 @@ impl Pace {
         }
     }
 
-    /// Pauses optional beacon node requests for some epochs if a response that arrived at `now_ns` was late, because slow requests could
-    /// delay duties.
+    /// Takes note that an optional beacon node request, one that no duty depends on, got its response at `now_ns`. If the response was
+    /// late, pauses optional requests so that they cannot delay duties. The first pause lasts two epochs, and repeated pauses grow longer.
     ///
-    /// A response is late if it arrives more than one second (`TOLERATED_NS`) after the end of the slot in which it was requested, or a
-    /// third of a slot if that is shorter. With `--optional-requests all`, the tolerance is a whole slot.
+    /// A response is late if it arrives more than one second after the end of the slot in which it was requested. With slots shorter than
+    /// three seconds, the tolerance is a third of a slot. With `--optional-requests all`, it is a whole slot.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();

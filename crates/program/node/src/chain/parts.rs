@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-/// The timeout for the single, immediate retry of a failed request, when a duty's data needs several requests. The responses that did
-/// succeed are not returned to the caller until the retry has ended.
+/// The timeout for retrying one of the several requests that fetch a duty's data. A failed request is retried once, immediately.
+///
+/// The successful responses are held back until the retry ends, so a long timeout would delay the whole duty.
 const SECOND_TRY: Duration = Duration::from_millis(500);
 
 /// Fetches a duty's data that needs several requests, such as one aggregate per committee. Requests all parts concurrently, and returns

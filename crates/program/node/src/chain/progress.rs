@@ -1,5 +1,5 @@
-//! Tracks the latest attested slot, the chain head reported by peers, and the slashed validators. The validator API needs these for its
-//! responses. They are kept outside the duty engine, the state machine that runs the duties.
+//! Holds the facts that the validator API reads without asking the duty engine: the latest slot for which the cluster's attestations were
+//! published, the chain head that peers have reported, and the slashed validators.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,11 @@ use eth::{Slot, ValidatorIndex};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Recent state that the validator API needs: the latest slot with published attestations, the latest chain head that peers saw before the
-/// local beacon node did, and the slashed validators.
+/// Facts that the node keeps up to date for serving validator clients:
+///
+/// - The latest slot with published attestations, so that a client can wait for their publication.
+/// - The latest head that peers reported ahead of the local beacon node, to announce to clients as a head event.
+/// - The slashed validators, whose messages are rejected.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// The latest slot for which attestations have been published.

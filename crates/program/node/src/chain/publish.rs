@@ -75,7 +75,9 @@ impl ChainClient {
         }
     }
 
-    /// Makes one attempt to publish an exit. An exit never expires, so `exits.rs` handles all retries.
+    /// Makes one attempt to publish an exit, and returns true if a beacon node accepted it.
+    ///
+    /// The chain may reject an exit for weeks. So exits are stored on disk, and a separate task in `exits.rs` resubmits them.
     async fn publish_exit_once(
         &self,
         duty: Duty,
@@ -94,8 +96,9 @@ impl ChainClient {
 
     /// Submits the signed messages, retrying until a beacon node accepts or rejects them, or until the deadline `until`.
     ///
-    /// A beacon node that is a last resort or is behind the chain head might accept them without gossiping them. Its acceptance does not
-    /// stop the retries, but makes the result `Ok` if they run out.
+    /// Some beacon nodes might accept the messages without gossiping them: those that are behind the chain head, and those that this node
+    /// ranks as a last resort. If only such beacon nodes accept, the retries continue. But the result is then `Ok` even if no retry
+    /// succeeds.
     async fn submit_with_retries(
         &self,
         duty: Duty,
@@ -136,8 +139,10 @@ impl ChainClient {
         }
     }
 
-    /// Counts the accepted signatures in the metrics, and starts tracking their inclusion in blocks. Returns the accepted entries of
-    /// `assignments`, each of which identifies one validator's signature in the duty.
+    /// Records which of a duty's published messages the beacon nodes accepted. Updates the metrics, and starts tracking whether blocks
+    /// include those messages.
+    ///
+    /// `assignments` has one entry per published message. Returns the entries whose index is not listed in `rejections`.
     fn note_accepted(
         &self,
         duty: Duty,
@@ -216,8 +221,8 @@ impl ChainClient {
 
     /// Returns a copy of `client` that records, for `phalanx status`, whether each beacon node managed to publish the block or payload.
     ///
-    /// The overall result can hide a beacon node that is unable to publish. If the peers publish the same block and it reaches that beacon
-    /// node by gossip, the submission still succeeds.
+    /// Peers publish the same block, so the block can reach a faulty beacon node by gossip. The submission as a whole then counts as a
+    /// success, although that beacon node's own response was an error. Recording each response keeps the fault visible.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {

@@ -56,7 +56,8 @@ struct Proposer {
     proposer_index: ValidatorIndex,
 }
 
-/// The validators that an event with one of [`TOPICS`] would slash.
+/// Parses a `proposer_slashing` or `attester_slashing` event, and returns the validators that the event accuses. For an attester slashing,
+/// these are the validators that signed both attestations.
 fn named_by(topic: &str, data: &str) -> Result<Vec<ValidatorIndex>, serde_json::Error> {
     if topic == "proposer_slashing" {
         return Ok(vec![
@@ -68,7 +69,10 @@ fn named_by(topic: &str, data: &str) -> Result<Vec<ValidatorIndex>, serde_json::
 }
 
 impl ChainClient {
-    /// Handles an event with one of [`TOPICS`], by marking the cluster's affected validators for status polling.
+    /// Handles an `attester_slashing` or `proposer_slashing` event from a beacon node.
+    ///
+    /// The event alone does not prove that a validator was slashed. So if it names any of the cluster's validators, this node polls their
+    /// status for one epoch to find out.
     pub(super) fn note_slashing_event(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
         let mut named = named_by(topic, data)?;
         let own = self.state.indices.lock();

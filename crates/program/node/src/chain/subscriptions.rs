@@ -30,7 +30,8 @@ pub(super) struct Wanted {
     /// Validators that have exited or are slashed. They keep their sync committee positions, but Prysm rejects any subscription list that
     /// contains one. So their subscriptions are sent in a separate batch.
     exited: BTreeSet<ValidatorIndex>,
-    /// How many times each endpoint's event stream has been opened, by position. Each reconnect may mean that the beacon node restarted.
+    /// How many times each beacon node's event stream has been opened, keyed by the beacon node's index in the configured list. A higher
+    /// count means that the beacon node may have restarted, and needs its subnet subscriptions again.
     connections: BTreeMap<usize, u64>,
 }
 
@@ -92,13 +93,15 @@ impl Wanted {
         self.exited = validators.iter().filter(has_exited).map(|validator| validator.index).collect();
     }
 
-    /// Records that the endpoint's event stream was opened or reopened. The beacon node may have restarted and lost its subscriptions, so
-    /// this causes them to be resent.
+    /// Records that a beacon node's event stream was opened or reopened. `position` is the beacon node's index in the configured list.
+    ///
+    /// The beacon node may have restarted and lost its subnet subscriptions, so this call causes them to be resent.
     pub(super) fn connected(&mut self, position: usize) {
         *self.connections.entry(position).or_default() += 1;
     }
 
-    /// Returns how many times the endpoint's event stream has been opened.
+    /// Returns how many times the event stream of the beacon node with index `position` has been opened. If the count has risen, the beacon
+    /// node may have restarted and lost its subnet subscriptions.
     pub(super) fn connections(&self, position: usize) -> u64 {
         self.connections.get(&position).copied().unwrap_or(0)
     }
@@ -177,10 +180,13 @@ impl Sent {
         }
     }
 
-    /// Marks subscriptions for resending. Call this once per slot.
+    /// Marks the subnet subscriptions that should be sent to this beacon node again. Call this once per slot. It marks:
     ///
-    /// Failed subscriptions are resent, as are those of validators that propose soon. Sync committee subscriptions are resent every epoch,
-    /// because this node can miss the restart of a beacon node whose event stream it does not read.
+    /// - Subscriptions that failed.
+    /// - The attestation subscriptions of validators that propose soon. From Gloas on, Prysm prepares payloads only for validators that it
+    ///   knows from a subscription.
+    /// - All sync committee subscriptions, once per epoch. A beacon node loses them when it restarts. This node can miss the restart if it
+    ///   does not read that beacon node's event stream.
     fn renew(&mut self, wanted: &Wanted, now: Slot, spec: &Spec) {
         let is_new_epoch = spec.epoch_of(self.slot) != spec.epoch_of(now);
         self.slot = now;
@@ -209,8 +215,10 @@ impl ChainClient {
         self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }
 
-    /// Schedules each proposer's attestation subnet subscriptions to be resent just before its proposal. From Gloas on, Prysm prepares
-    /// payloads only for validators that it knows from a subscription.
+    /// Schedules each proposer's attestation subnet subscriptions to be resent just before its proposal.
+    ///
+    /// From Gloas on, Prysm prepares payloads only for validators that it knows from a subscription. No request shows whether a beacon node
+    /// still has an earlier subscription, so the subscription is sent again to be sure.
     pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
         self.update_wanted(|wanted| {
             wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator)))

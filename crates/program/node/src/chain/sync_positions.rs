@@ -1,7 +1,7 @@
-//! Remembers the cluster's sync committee positions, so that one incomplete response does not replace a complete one.
+//! Remembers which sync committee positions the cluster's validators hold, in case a beacon node omits some from a later response.
 //!
-//! Positions are fixed for a whole period. A position is still forgotten once it has been missing from the responses for two epochs,
-//! because a beacon node may also report a spurious one.
+//! A beacon node may also report a position by mistake. So a position is forgotten after two epochs in which no response lists it, even
+//! though the committee is fixed for a whole period.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -27,13 +27,18 @@ const MAX_READ_INTERVAL: u64 = 10;
 /// The maximum number of validators listed in one log line.
 const NAMED: usize = 3;
 
-/// When to next fetch the chain's deposit queue (`deposits`) and its consolidation queue (`departures`) from the beacon node.
+/// When to next fetch two of the chain's queues from the beacon node.
+///
+/// The `deposits` field is the epoch for the pending deposits. The `departures` field is the epoch for the pending consolidations, which
+/// show whether an exiting validator is being merged into another.
 #[derive(Default)]
 struct Due {
     deposits: Epoch,
     departures: Epoch,
-    /// How many validators were exiting or awaiting withdrawal at the last check. A validator may be exiting because of a consolidation. So
-    /// if this number rises, the chain's consolidation queue is read immediately, ahead of its schedule.
+    /// How many of the cluster's validators were exiting or awaiting withdrawal at the last check.
+    ///
+    /// If the number rises, the node fetches the pending consolidations ahead of schedule, to learn whether a validator is leaving because
+    /// of a consolidation.
     leaving: usize,
 }
 

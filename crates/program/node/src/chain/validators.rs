@@ -16,8 +16,9 @@ use tokio::sync::watch;
 
 use super::ChainClient;
 
-/// How long to wait for the validator query when only some of the cluster's validators are known to be on chain. After this time, duties
-/// are fetched for the known ones alone.
+/// How long a fetch of duties waits for the beacon node to look up the cluster's validators, if some of their indices are known and others
+/// are not. The lookup may find validators that have since appeared on chain. After this time, duties are fetched for the known validators
+/// alone.
 const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
 
 /// The query for the cluster's validators. At most one runs at a time.
@@ -29,8 +30,10 @@ pub(super) struct ValidatorQuery {
     /// The latest Beacon API record of each of the cluster's validators that a beacon node has returned so far, sorted by index. The
     /// metrics and the dashboard share this list.
     listed: Mutex<Arc<Vec<Validator>>>,
-    /// The validators that this process has seen unslashed in a beacon node's response. If one of them is later reported as slashed, the
-    /// slashing is recent.
+    /// The validators that a beacon node has reported as not slashed since this process started.
+    ///
+    /// If one of them is later reported as slashed, the slashing happened while this process was running. The node then stops signing as a
+    /// precaution, even if that validator has already exited.
     once_unslashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
@@ -88,8 +91,12 @@ impl ValidatorQuery {
 }
 
 impl ChainClient {
-    /// Returns the cluster's validators that are on chain, and starts a refresh. Returns `None` if none is known and no beacon node
-    /// responds within a slot. The query keeps running, so a later call can use its response.
+    /// Returns the cluster's validators that are on chain, by index. Also starts a background refresh from the beacon nodes, unless one is
+    /// running.
+    ///
+    /// If all validators are already known, returns them at once. If only some are known, first waits briefly for the refresh. If none is
+    /// known, waits for up to a slot, and returns `None` unless the refresh succeeds in that time. The refresh continues after a timeout,
+    /// so a later call can use its result.
     pub(super) async fn indices(&self) -> Option<BTreeMap<ValidatorIndex, GroupKey>> {
         let query = &self.state.validator_query;
         let mut responses = query.has_response.subscribe();
@@ -179,8 +186,9 @@ impl ChainClient {
 
     /// Stops the duties of validators that are slashed on chain.
     ///
-    /// Also reports recent slashings, so that the node stops signing for the cluster's other validators as a precaution. A slashing is
-    /// recent if the validator has not exited yet, or if this process has earlier seen the validator unslashed.
+    /// Also reports new slashings to the duty engine, which stops signing for the cluster's other validators as a precaution. A slashing
+    /// counts as new if the validator has not exited yet, or if this process saw the validator before it was slashed. Older slashings are
+    /// left out, so that they do not halt the cluster at every restart.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));

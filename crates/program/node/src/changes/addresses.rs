@@ -28,11 +28,15 @@ type ByNode = BTreeMap<String, Vec<String>>;
 /// entries identify peers by an index that such a change can shift.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct AddressFile {
-    /// The network addresses that `--p2p-peers` does not supply, by node public key. They belong to operators that joined or were
-    /// renumbered after this node was set up. The flag identifies operators by peer index, so renumbering invalidates its entries.
+    /// The peers' network addresses that `--p2p-peers` does not supply, by node public key.
+    ///
+    /// That flag identifies each operator by its index in the cluster lock. After a cluster change, the flag has no entry for a new
+    /// operator, and a wrong entry for an operator whose index has changed. The addresses of such operators are stored here.
     addresses: ByNode,
-    /// The outdated entries of `--p2p-peers`. Each identifies an operator by peer index (its position in the cluster lock), but a cluster
-    /// change has since given that index to another operator.
+    /// The entries of `--p2p-peers` that the node must ignore, each as the text `INDEX=ADDRESS`.
+    ///
+    /// `INDEX` is an operator's position in the cluster lock. An entry becomes outdated when a cluster change removes that operator or
+    /// moves it to another position.
     outdated: BTreeSet<String>,
 }
 
@@ -149,13 +153,13 @@ impl AddressFile {
         addresses
     }
 
-    /// Returns the new contents of the peer address file when the cluster's operator list changes from `before` to `after`.
+    /// Returns the new contents of the peer address file when the cluster's operators change from `before` to `after`.
     ///
-    /// Each entry of `--p2p-peers` (`cli_peers`) identifies an operator by its index in that list. The entry becomes *outdated* if `after`
-    /// no longer has the same operator at that index. The new file lists:
+    /// An entry of `--p2p-peers` (`cli_peers`) names an operator by index. If the change moves or removes that operator, the new file marks
+    /// the entry as outdated, so that the node ignores it.
     ///
-    /// - the outdated entries, which the node must ignore;
-    /// - the network addresses of the operators who stay, except those that a valid `--p2p-peers` entry still supplies.
+    /// The file also keeps the remaining operators' addresses that the flag does not supply. For example, if an operator moves from index 3
+    /// to 2, the file takes over the address from the flag's entry for 3.
     fn after_change(
         &self,
         cli_peers: &[PeerAddress],

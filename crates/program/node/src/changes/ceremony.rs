@@ -75,15 +75,18 @@ pub(super) struct Ceremony {
 
 struct Running {
     task: AbortOnDropHandle<Result<Finished, setup::Error>>,
-    /// Whether a manually copied cluster lock was already present when the key ceremony's task started. An operator can copy the new lock
-    /// from a peer if this node missed the end of the ceremony. The task looks for it only at startup, so it must be restarted if the file
-    /// appears later.
+    /// Whether a manually copied cluster lock was already present when `task` started.
+    ///
+    /// If this node misses the end of a key ceremony, its operator can copy the new lock from a peer. The task looks for that file only
+    /// when the task starts. So if the file appears later, the next poll aborts the task and a new task is started.
     was_lock_copied_by_hand: bool,
 }
 
 impl Ceremony {
-    /// Creates this node's ceremony state. If the data directory shows that a ceremony has already started, spawns a task that watches its
-    /// deadline.
+    /// Loads this node's key ceremony state from the data directory.
+    ///
+    /// If a ceremony is under way, also spawns `watch_deadline`. That task tries to abort the ceremony if it has not finished shortly
+    /// before the old key shares expire, so that the node can keep signing with them.
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
@@ -114,8 +117,10 @@ impl Ceremony {
         self.context.lock_rotation().journal().exists()
     }
 
-    /// Records on disk that the key ceremony for the suggested cluster change `id` has begun. The next call of [`Ceremony::poll`] starts
-    /// the ceremony's task.
+    /// Schedules the key ceremony for the approved cluster change `id`. The ID is written to disk, so that the node also runs the ceremony
+    /// after a restart.
+    ///
+    /// The ceremony does not run yet. The next call of [`Ceremony::poll`] starts it.
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
         self.context.lock_rotation().begin(id, &self.context.lock)?;
         // Rebuild `self` as a restart would. `Ceremony::new` reads the `id` that was just written to disk.
@@ -134,11 +139,11 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Polls the key ceremony for a cluster change that the operators have agreed on, and starts or resumes the ceremony if needed. `entry`
-    /// is this node's record of the change, or `None` if the node has lost it.
+    /// Drives the key ceremony that carries out an agreed cluster change: starts or resumes the ceremony if needed, and checks whether it
+    /// has ended. `entry` is this node's record of the change, or `None` if the node has lost the record.
     ///
-    /// Returns `Some` only if the ceremony has ended without a new cluster lock for this node. Returns `None` while it is in progress, and
-    /// also after it has succeeded.
+    /// Returns `Some` only if the ceremony has ended without a new cluster lock for this node, because it failed or removed this operator.
+    /// Returns `None` both during the ceremony and after a success. The caller detects a success by finding the new lock on disk.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
         // If this node has missed the end of the ceremony, its operator can copy the new cluster lock from a peer to the path
         // `finished_lock()`. The ceremony's background task then finishes with that lock.
@@ -292,12 +297,10 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Aborts a resharing, by cancelling `call_off`, if it is still unfinished shortly before the last epoch in which the old key shares may
-/// sign.
+/// Aborts a resharing that is still unfinished shortly before the old key shares expire. Cancelling `call_off` is the signal to abort.
 ///
-/// It cannot be aborted once this node has signed the new cluster lock, because a peer may have all signatures and switch to that lock.
-/// This function then logs an error once per epoch. The error tells the operator to copy the lock from a peer or, if nobody has it, to
-/// resume with the old shares.
+/// The resharing ignores that signal once this node has signed the new cluster lock, because a peer may already have completed the lock and
+/// could switch to it. If the resharing stays stuck in that state, this function logs an error with recovery instructions once per epoch.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -359,6 +362,9 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
 }
 
 /// Checks that this node can begin a key ceremony for the cluster change that `content` describes.
+///
+/// Fails if the node cannot replace the files that the change affects, such as the cluster lock and the keystores. Also fails if the change
+/// adds operators while a doppelganger check is running.
 fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), setup::Error> {
     // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();

@@ -110,11 +110,10 @@ pub(super) async fn run(
     }
 }
 
-/// Returns true if any suggested cluster change is still pending. The caller must then poll the data directory, because file notifications
-/// do not cover a key ceremony's files.
+/// Returns true if a suggested cluster change is still pending. The caller must then poll the data directory for a key ceremony's files.
 ///
-/// The operator's approval could start a key ceremony at any time. The node must notice that, because it has to restart without its sandbox
-/// to give the ceremony access to the key shares.
+/// A pending change can start a key ceremony at any time, and the node must then restart without its sandbox. File notifications do not
+/// cover the ceremony's files, so without polling the node would miss the start.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }

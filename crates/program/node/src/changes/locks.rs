@@ -48,8 +48,8 @@ impl Locks {
         self.next.lock().clone().map(|loaded| (loaded.lock, loaded.facts))
     }
 
-    /// Returns the hashes and node keys of up to two cluster locks: first the new lock that the node is due to switch to, if any, and then
-    /// the current one.
+    /// Returns summaries of up to two cluster locks: first the new lock that the node is due to switch to, if any, and then the current
+    /// one. A summary has the lock's hashes and the public keys of all operators' nodes.
     pub(super) fn summaries(&self) -> Vec<LockSummary> {
         let mut summaries = Vec::new();
         if let Some((_, next)) = self.next() {

@@ -59,8 +59,8 @@ pub(super) struct RecoveryProtocol {
     pub(super) locks: Arc<Locks>,
     pub(super) share_bundles: ShareBundles,
     pub(super) catch_up: CatchUp,
-    /// The nodes that have claimed that a cluster lock was replaced by a newer one, but sent invalid operator reports as proof. The warning
-    /// is logged only once per node.
+    /// The nodes that have sent forged evidence that a cluster lock was replaced. This node logs a warning about such a sender, and uses
+    /// this set to warn only once per sender.
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
@@ -116,14 +116,13 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Lets the nodes of current and past operators connect as *visitors*, which can only exchange data about missed cluster changes. This
-    /// is how a removed node, whose regular identity is rejected, learns of its removal. A visitor uses a second libp2p key, derived from
-    /// its node's identity key.
+    /// Allows current and past cluster nodes to connect as *visitors*, which can only exchange data about missed cluster changes.
     ///
-    /// Returns:
+    /// Two nodes with different cluster locks may reject each other's identity key, for example if one node was removed. So each node also
+    /// has a visitor key, derived from its identity key. Current nodes get visitor access too, because this node may be the one that was
+    /// removed.
     ///
-    /// - the peer list: the cluster's nodes, followed by the visitors;
-    /// - for each peer index, the identity key of the node behind it, rather than the derived key.
+    /// Returns the peer list with an extra entry for each visitor key, and a map from every peer index to the owner's identity key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
@@ -184,11 +183,13 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Keeps two things in sync with one peer: the operators' signed reports which prove that a cluster change has replaced a cluster lock,
-    /// and encrypted copies of key shares.
+    /// Keeps exchanging recovery data with one peer. Never returns. The nodes exchange:
     ///
-    /// An exchange starts on each new connection, and whenever this node has a new proof or a new copy of its own shares. Otherwise it
-    /// repeats at growing intervals.
+    /// - proofs that a cluster change has replaced a cluster lock;
+    /// - encrypted copies of this node's key shares, which the peer stores for this node.
+    ///
+    /// An exchange starts when the peer connects, when this node gets a new proof, and when this node encrypts a new copy. Otherwise the
+    /// exchange repeats at growing intervals.
     async fn keep_syncing(&self, recipient: Recipient<'_>) {
         let mut proofs = self.context.proofs.watch();
         let mut own_bundles = self.share_bundles.sealed.subscribe();

@@ -12,8 +12,10 @@ use tokio::sync::watch;
 /// This module's log target. It differs from the module path and must not change, because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::ends";
 
-/// The proof that this node's current cluster lock, or an earlier one, is outdated. It consists of statements, signed by the operators,
-/// that a cluster change has produced a newer lock. All clones share the same state.
+/// This node's store of proofs that a cluster lock has been replaced by a newer one. All clones share the same state.
+///
+/// A proof is a set of reports, signed by the operators, that a cluster change has finished. A proof about the current lock tells this node
+/// that it is outdated. Proofs about earlier locks are kept for peers that missed the change. The store may be empty.
 #[derive(Clone)]
 pub(crate) struct KnownProofs {
     data: DataDirectory,
@@ -76,8 +78,8 @@ impl KnownProofs {
         }
     }
 
-    /// Calls `modify` on this node's proofs that its cluster locks were replaced by newer ones. The proofs consist of the operators' signed
-    /// reports. Writes them to disk if `modify` returns true.
+    /// Calls `modify` on the stored proofs that cluster locks were replaced. If `modify` returns true, notifies the watchers and writes the
+    /// proofs to disk.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
     fn update(&self, modify: impl FnOnce(&mut ReplacementProofs) -> bool) {

@@ -31,7 +31,7 @@ pub(super) struct Combining {
 /// One run of the background job that combines the operators' partial signatures into the builder registrations or voluntary exits that
 /// they have approved.
 struct Attempt {
-    /// How many operators had partially signed the cluster change's registrations or exits when this attempt started. A failed attempt is
+    /// How many operators had sent their partial signatures when this attempt to combine the signatures started. A failed attempt is
     /// repeated only after that number changes.
     signers: usize,
     is_running: bool,

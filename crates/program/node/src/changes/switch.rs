@@ -1,5 +1,8 @@
-//! Replaces the node's cluster lock with the new one from a cluster change. This happens during a restart, before the node resumes its
-//! duties. Also handles the first start with new key shares. `reconfiguration::start` decides when each of these may happen.
+//! Switches the node to the new cluster lock from a cluster change. The lock is replaced during a restart, while the node performs no
+//! duties.
+//!
+//! If the new lock has new key shares, the starting node then waits until those shares may sign (`FirstStart`). The timing rules for the
+//! switch and for the wait are in `reconfiguration::start`.
 
 use cluster::utc_time;
 use duty::Time;
@@ -91,16 +94,20 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     Ok(action)
 }
 
-/// Delays a node's first start with new key shares until they may sign. Holds the epoch in which they take over, and the marker file that
-/// records them as unused.
+/// The state of a node that is starting with new key shares for the first time. The node has to wait until the cluster switches to these
+/// shares.
+///
+/// A marker file records that the shares are unused, so the wait resumes after a restart.
 pub(crate) struct FirstStart {
     marker: UnusedSharesMarker,
     shares: UnusedShares,
 }
 
 impl FirstStart {
-    /// Returns `Some` if the node has never used the key shares of the cluster lock `lock_hash`. A marker file in the data directory
-    /// records this until `take` deletes it.
+    /// Returns `Some` if this is the node's first start with the key shares of the cluster lock `lock_hash`. The result holds the epoch
+    /// from which those shares may sign.
+    ///
+    /// This relies on a marker file in the data directory, which records new shares as unused until the node starts using them.
     pub(crate) fn find(config: &Config, lock_hash: Root) -> Option<FirstStart> {
         Some(FirstStart {
             shares: config.data.node_state().unused_shares(lock_hash)?,
@@ -152,14 +159,13 @@ impl FirstStart {
         }
     }
 
-    /// Marks the new key shares as used, by durably deleting the file which says that they have never signed. Call this after
-    /// [`FirstStart::wait`].
+    /// Marks the new key shares as used, by durably deleting their marker file. Call this after [`FirstStart::wait`].
     ///
-    /// Returns the time from which the node may sign without first asking its peers whether its slashing DB is out of date. Shares that
-    /// have never signed do not need that check.
+    /// `Some` means that the node may skip asking its peers whether its slashing DB is outdated, because the shares have never signed.
+    /// Asking could make the node miss the first slot in which the shares are valid. The node may sign for duties after the returned time:
+    /// now, or just before that first slot if it has already begun.
     ///
-    /// Returns `None`, so that the check runs, if the first slot in which the shares may sign has already ended, or if the clock was set
-    /// back.
+    /// Returns `None` if that first slot is over or the clock was set back. The node must then ask its peers as usual.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

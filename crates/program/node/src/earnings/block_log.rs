@@ -1,5 +1,7 @@
-//! Stores each block proposal's timings in the earnings database. Also warns if one node is the consensus leader, and so supplies the
-//! cluster's block, more often than the leader rotation assigns. That happens when the scheduled leaders' rounds fail.
+//! Stores each block proposal's timings in the earnings database. Also warns if one node leads more than its share of block proposals.
+//!
+//! The nodes take turns as QBFT leader, and the leader supplies the cluster's block. A node leads out of turn when the scheduled leader's
+//! round fails.
 
 use std::sync::Arc;
 
@@ -19,7 +21,8 @@ pub(crate) struct BlockLog {
 }
 
 impl BlockLog {
-    /// Stores the timings of new and updated block proposals once per slot. Never returns.
+    /// Saves the timelines of recent block proposals to the earnings database, once per slot. A timeline shows when each step happened,
+    /// such as requesting and receiving the block. It is saved again if it has changed since the last save. Never returns.
     pub(crate) async fn run(self) {
         let mut stored: Vec<BlockSteps> = Vec::new();
         loop {
@@ -75,10 +78,13 @@ impl BlockLog {
     }
 }
 
-/// Checks whether one node leads consensus on block proposals clearly more often than the leader rotation intends. Only the leader of the
-/// newest block in `latest` is checked. Returns that node and its counts if it exceeds the thresholds in `LeaderShare::if_skewed`.
+/// Detects a node that leads QBFT for more blocks than the leader rotation assigns to it. This matters because the leader chooses the
+/// block. `latest` lists the cluster's blocks, newest first.
 ///
-/// A block is ignored if its actual or scheduled leader is no longer in `peers`.
+/// Only the newest block's leader is checked, and only if that block was assigned to another node. The result is `Some` if the leader has
+/// led at least 1.5 times as many blocks as it was assigned, and at least two more.
+///
+/// A block is ignored if its actual or assigned leader is no longer in `peers`.
 fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
     let position = |name: &Option<String>| {
         let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;

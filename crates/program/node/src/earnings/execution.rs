@@ -71,8 +71,11 @@ async fn change(
     Ok(after.and_then(|after| Ok(after - before?)))
 }
 
-/// Queries an account's balance or nonce at `block`. Tries the EIP-1898 block object first, then the bare hash that the execution API
-/// schema specifies.
+/// Queries an account's balance or nonce at `block`, depending on whether `method` is `eth_getBalance` or `eth_getTransactionCount`. Names
+/// the block with an EIP-1898 object first. If that is rejected, retries with the bare hash that the execution API schema specifies.
+///
+/// The outer error means that the execution client gave no JSON-RPC response. The inner error means that it rejected the query, or did not
+/// return a number.
 async fn number_at(
     node: &Rpc,
     method: &str,
@@ -89,7 +92,7 @@ async fn number_at(
     })
 }
 
-/// Parses a JSON-RPC hex quantity. The result is never negative, so subtracting two cannot overflow.
+/// Parses a JSON-RPC hex quantity. The result is never negative, so subtracting one result from another cannot overflow.
 fn quantity(text: &str) -> Option<i128> {
     let number = u128::from_str_radix(text.strip_prefix("0x")?, 16).ok()?;
     i128::try_from(number).ok()

@@ -93,8 +93,10 @@ impl FeeCheck {
         }
     }
 
-    /// Returns the initial record of the fee payment check for the cluster's block in `slot`, with an unknown outcome. It has only what
-    /// this node observed during the proposal: the consensus leader, and the value of the candidate block that this node fetched.
+    /// Returns a fee record for the cluster's block in `slot`, with the outcome of the payment still unknown.
+    ///
+    /// The record has what this node observed during the proposal: which node was the QBFT leader, and the value of the candidate block
+    /// that this node fetched.
     fn unchecked(&self, slot: Slot) -> Fee {
         let spec = &self.chain.config.spec;
         let status = &self.chain.config.status;

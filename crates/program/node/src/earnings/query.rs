@@ -52,8 +52,11 @@ impl RewardsQuery<'_> {
         Err(Unreported::Blocks(epoch))
     }
 
-    /// Fetches the block, sync committee and attestation rewards that are not yet in `payments`, the rewards of one epoch. If some requests
-    /// failed but `payments` is still usable, returns the first failure as `Ok(Some(_))`.
+    /// Fetches the block, sync committee and attestation rewards that `payments` still lacks for its epoch. Returns `Ok(None)` if no
+    /// request failed.
+    ///
+    /// A failed request for rewards, proposers or the sync committee only leaves a gap in `payments`. The result is then `Ok(Some(_))` with
+    /// the first such failure. Returns `Err` if the epoch's blocks cannot be determined, or if a reorg changes them during the call.
     pub(super) async fn complete(
         &mut self,
         payments: &mut Payments,

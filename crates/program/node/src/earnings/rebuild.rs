@@ -1,8 +1,8 @@
-//! Rebuilds the earnings database when a node that used to run in the sandbox starts without it (docs/protocol/keeper.md).
+//! Rebuilds the earnings database when a node that used to run in the sandbox starts unsandboxed (docs/protocol/keeper.md).
 //!
-//! The sandboxed process that wrote the file may have been compromised. SQLite is a large parser written in C, and would now run in the
-//! same process as the key shares. So the node never opens the old file. A sandboxed child process prints its rows, and the node builds a
-//! new database from them.
+//! The sandboxed process that wrote the file may have been compromised, and could have crafted the file to exploit SQLite. Without the
+//! sandbox, SQLite runs in the same process as the key shares. So the node never opens the old file. A sandboxed child process prints the
+//! file's rows, and the node builds a new database from them.
 
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -14,17 +14,20 @@ use store::names;
 use crate::Config;
 use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 
-/// The first command-line argument that makes this program print the rows of an earnings history. The second argument is the history's
-/// path.
+/// An internal command-line flag that makes this program print the rows of an earnings database: `phalanx --history-rows <path>`. The flag
+/// must be the first argument.
+///
+/// The node runs this command as a sandboxed child process, to read a database file that it does not trust.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// Returns the path of the earnings database if it must be rebuilt before use, and otherwise `None`. `open` says why the node is running
-/// without its sandbox, and is `None` if it is sandboxed.
+/// Returns the path of the earnings database if the database must be rebuilt before use. `open` is the reason why this run is not
+/// sandboxed, or `None` if it is sandboxed.
 ///
-/// A rebuild is needed if the node has run sandboxed before, but now runs without the sandbox, for example for a key ceremony. A
-/// compromised earlier run could have crafted the file to exploit SQLite, which would now have access to the key shares.
+/// A node that normally runs in the sandbox sometimes starts unsandboxed, for example for a key ceremony. SQLite then runs in the same
+/// process as the key shares. A compromised earlier run could have crafted the file to exploit SQLite, so the file must be rebuilt.
 ///
-/// The rebuild is skipped if the operator turned the sandbox off. It needs a sandbox itself, which that system may not support.
+/// The exception is `--confine=false`. Rebuilding needs a sandboxed child process, and a machine with that setting may not support the
+/// sandbox.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -32,11 +35,12 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
     if is_untrusted && path.exists() { Some(path) } else { None }
 }
 
-/// Rebuilds the earnings database at the path `untrusted`, and returns once it is safe to open. Returns immediately for `None`. Never
-/// returns if the rebuild fails.
+/// Rebuilds the earnings database at the path `untrusted`, and resolves once the database is safe to open. Resolves immediately for `None`.
+/// If the rebuild fails, logs a warning and stays pending forever.
 ///
-/// A compromised sandboxed node could have crafted the file to exploit SQLite. So a node that now runs without the sandbox, with access to
-/// the key shares, must not open it. Instead, a sandboxed child process prints the rows, and this process builds a new database from them.
+/// An earlier, sandboxed run of the node may have been compromised, and could have crafted the file to exploit SQLite. This run is not
+/// sandboxed and has access to the key shares, so it must not open the file. Instead, a sandboxed child process exports the rows, and this
+/// process builds a new database from them.
 pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     let Some(path) = untrusted else { return };
     let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;
@@ -61,9 +65,10 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
     earnings::import_rows(path, BufReader::new(rows), end_reader)
 }
 
-/// Sandboxes this process, then exports the rows of the earnings database at `path` to standard output. A compromised earlier run of the
-/// node could have crafted that file. So the node rebuilds the database from this output, and SQLite never parses the file in the process
-/// that holds the key shares.
+/// Sandboxes the calling process, then prints the rows of the earnings database at `path` to standard output.
+///
+/// This runs in a child process that the node starts. A compromised earlier run of the node could have crafted the file to exploit SQLite.
+/// So the node, which holds the key shares, does not parse the file itself. It builds a new database from the child's output.
 ///
 /// # Errors
 /// The process cannot be sandboxed, or the database cannot be read.

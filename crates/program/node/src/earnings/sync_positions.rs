@@ -27,16 +27,19 @@ impl NetParticipation {
         if bits.len() == committee.len() { Some(NetParticipation(positions)) } else { None }
     }
 
-    /// Returns each member's reward in Gwei, given the reward per committee position.
+    /// Returns each validator's sync committee reward for this block, in Gwei. Each of a validator's committee positions earns
+    /// `position_gwei` if it signed, and loses that amount otherwise. So a reward can be negative.
     pub(super) fn rewards(&self, position_gwei: i64) -> BTreeMap<ValidatorIndex, i64> {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// Returns the Gwei that each of the sync committee's positions earns for signing in one block, or loses for not signing. A validator
-    /// can hold several positions.
+    /// Works out how many Gwei one sync committee position earns for signing in this block, or loses for not signing. `reported` has each
+    /// validator's reward according to the beacon node.
     ///
-    /// The amount is calculated from one validator's reward in `reported`, the beacon node's figures. That validator is never `proposer`,
-    /// whose figure may include its reward for proposing. Returns `None` unless the amount explains every reported reward exactly.
+    /// The amount is one validator's reward divided by its net participation (positions that signed minus those that did not). This uses
+    /// the first validator whose net participation is not zero. It skips `proposer`, whose figure may include the reward for proposing.
+    ///
+    /// Returns `None` unless recomputing all rewards from the amount gives exactly `reported`, including the proposer's entry.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

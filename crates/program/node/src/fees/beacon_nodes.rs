@@ -36,7 +36,7 @@ impl Drop for EndpointClaim {
 }
 
 impl EndpointClaim {
-    /// Sends the fee recipients until the beacon node has acknowledged them.
+    /// Sends the fee recipients to the beacon node. After a failure, retries once for each delay in `RETRY_DELAYS_S`, and then gives up.
     async fn send_with_retries(self) {
         for delay_s in RETRY_DELAYS_S {
             let Err(problem) = self.send().await else { return };
@@ -112,8 +112,10 @@ impl ChainClient {
         claims
     }
 
-    /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
-    /// pay its fees to the zero address.
+    /// Sends the validators' fee recipients to every beacon node, and retries failed sends for about a minute. Skips any beacon node to
+    /// which a send is already in progress.
+    ///
+    /// A beacon node that lacks the fee recipients would build blocks that pay their fees to the zero address.
     pub(crate) async fn send_fee_recipients(&self) {
         if !self.preparations().is_empty() {
             join_all(self.claim_free_endpoints().into_iter().map(EndpointClaim::send_with_retries)).await;
@@ -191,8 +193,10 @@ impl ChainClient {
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations of pending and active validators to the beacon nodes. Other validators are left out: Prysm would
-    /// forward their registrations to the MEV relays, and a relay rejects a whole list that contains one.
+    /// Sends the builder registrations of pending and active validators to the beacon nodes.
+    ///
+    /// Other validators, such as exited ones, are left out. Prysm would forward their registrations to the MEV relays, and a single such
+    /// registration makes a relay reject the whole list.
     pub(crate) async fn register(&self, epoch: Epoch) {
         let mut registrations = self.config.registrations.verified().await.unwrap_or_default();
         // If no beacon node returns the validator statuses, a list that may be rejected is better than none.

@@ -14,14 +14,15 @@ use store::fees::GasLimits;
 
 use crate::chain::ChainClient;
 
-/// How many slots to wait for the peers to sign the same proposer preferences as this node. They may sign another gas limit, because their
-/// beacon nodes may report different gas limit schedules.
+/// How many slots this node waits for the peers to sign the same proposer preferences, before it may give up on its own gas limit.
 ///
-/// If this time has passed and a peer has signed a different gas limit, the node falls back to the gas limit in the validator's
-/// registration, which all nodes know.
+/// Nodes can choose different gas limits, because their beacon nodes can report different gas limit schedules. If a peer has signed a
+/// different limit and this time has passed, the node falls back to the limit in the validator's builder registration, which all nodes
+/// know. A peer that has signed nothing does not cause a fallback.
 const TIMEOUT_SLOTS: u64 = 2;
 
-/// How many epochs ahead of the current one peers may have signed proposer preferences.
+/// When the node tracks which proposer preferences its peers have signed, it ignores any for a proposal more than this many epochs after
+/// the current epoch.
 const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
@@ -61,15 +62,18 @@ impl ChainClient {
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 
-    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
+    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas. `since` is the slot in which the
+    /// node first tried to sign them.
     ///
-    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. But all nodes must sign the same
-    /// value. So this node falls back to the limit in the validator's registration, which all nodes know, if all of these hold:
+    /// The gas limit is normally the one in the validator's builder registration. If that limit is just a default, the network's scheduled
+    /// limit is used instead.
+    ///
+    /// Nodes can disagree on the schedule, but a threshold of them must sign the same limit. So this node falls back to the registered
+    /// limit, which all nodes know, and signs again if all of these hold:
     ///
     /// - The cluster has not published preferences for the proposal yet.
     /// - A peer has signed a different limit.
-    /// - The proposal is in the next slot, or `TIMEOUT_SLOTS` have passed since slot `since`, when the node started signing these
-    ///   preferences.
+    /// - The proposal is in the next slot, or `TIMEOUT_SLOTS` have passed since `since`.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -103,8 +107,9 @@ impl ChainClient {
 
     /// Remembers `slot` if the cluster has published no proposer preferences for it. Call this when requesting the slot's block.
     ///
-    /// Without preferences, the beacon node builds a block with the wrong fee recipient, so the record helps to explain a missed block. The
-    /// stored preferences cannot be checked instead, because they are pruned before the miss is reported.
+    /// Without preferences, the beacon node builds a block with the wrong fee recipient, and the proposal is missed. The report of the miss
+    /// should name the missing preferences as the cause. By the time of that report the slot's preferences are pruned anyway, so their
+    /// absence has to be noted now.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
             let mut slots = self.state.without_preferences.lock();
@@ -132,10 +137,11 @@ impl ChainClient {
         }
     }
 
-    /// Rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal.
+    /// Rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal. If none are
+    /// published yet, this check accepts any fee recipient and gas limit.
     ///
-    /// If none are published yet, an unexpected gas limit only causes a warning. All validator clients may be using that limit, in which
-    /// case their partial signatures still combine. Publishing such preferences is better than publishing none.
+    /// A gas limit that differs from this node's own only logs a warning. The other operators' validator clients may all use that limit,
+    /// and then the partial signatures still combine. Preferences with an unexpected gas limit are better than none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);

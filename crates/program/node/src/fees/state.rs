@@ -47,18 +47,18 @@ pub(crate) struct FeeState {
     previous_recipients_file: PathBuf,
     is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
-    /// Fee recipients that this node accepts despite its own settings, as (validator, fee recipient, epoch of the proposal). The cluster
-    /// has already published each one in proposer preferences (Gloas). They can differ from this node's settings because nodes learn of a
-    /// fee recipient change at different times.
+    /// Extra fee recipients that this node accepts in a proposed block, as (validator, fee recipient, epoch of the proposal).
+    ///
+    /// Nodes learn of a fee recipient change at different times. So the cluster may have published proposer preferences (Gloas) with an
+    /// address that this node's own settings do not allow. Without an entry here, this node would reject the block that pays that address.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
 impl FeeState {
-    /// Loads the validators' fee recipients and gas limits from disk, including the file of builder registrations that override those in
-    /// the cluster lock.
+    /// Loads the validators' fee recipients and gas limits from the cluster lock, and applies the changes in `--overrides-file`.
     ///
-    /// After a fee recipient changes, the previous one stays valid for a few epochs. For a change made while the node was stopped, those
-    /// epochs count from when that file was written, not from this start.
+    /// After a fee recipient changes, the node still accepts blocks that pay the previous address for a few epochs. If the change was made
+    /// while the node was stopped, that grace period counts from the overrides file's modification time.
     pub(crate) fn load(
         config: &Config,
         membership: &Membership,
@@ -137,10 +137,10 @@ impl FeeState {
         !self.unstored.is_empty() || self.is_recipients_file_outdated
     }
 
-    /// Rereads the file of builder registrations that override those in the cluster lock, and applies and returns the new ones. A
-    /// future-dated registration counts as new once its timestamp is reached.
+    /// Applies and returns the new builder registrations in `--overrides-file`. A future-dated registration counts as new once its
+    /// timestamp is reached.
     ///
-    /// Before that, tries again to save any fee changes that could not be written to disk.
+    /// Each call first retries saving any fee changes that could not be written to disk.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
         self.store_registrations();
         if self.is_recipients_file_outdated {
@@ -151,12 +151,15 @@ impl FeeState {
         changed.into_values().collect()
     }
 
-    /// Accepts the newer, valid builder registrations from a peer, and adds them to the file that overrides the cluster lock's
-    /// registrations.
+    /// Verifies builder registrations from a peer, applies the valid ones, and saves them to `--overrides-file`. Skips a registration
+    /// unless it is newer than the one that this node has for the validator. In the result, `changed` has the registrations that took
+    /// effect now.
     ///
-    /// A registration dated slightly in the future is stored, and applied when its time comes. The peer's clock may be ahead, and the peer
-    /// sends each registration only once. One dated further ahead is dropped. That does not count as misbehaviour, because peers on earlier
-    /// releases forward such registrations.
+    /// The peer's clock may be ahead, and the peer sends each registration only once. So a registration dated up to `CLOCK_TOLERANCE_S` (60
+    /// seconds) in the future is saved, and applied when its time comes.
+    ///
+    /// A registration dated further ahead is dropped. Sending one is not misbehaviour, because peers on earlier releases forward such
+    /// registrations.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,

@@ -1,4 +1,5 @@
-//! Tests whether the cluster's builders have valid keys, respond to requests, and win blocks.
+//! Monitors the block builders that the cluster's operators have agreed to use from Gloas on. The running node checks that each builder has
+//! a valid key and responds to requests. It also reports builders whose bids never win in the cluster's recent blocks.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,8 +15,8 @@ use url::{Host, Url};
 
 use crate::chain::ChainClient;
 
-/// If no builder on the cluster's builder list has won any recent block, the node reports this only once the cluster has proposed at least
-/// this many blocks.
+/// How many blocks the cluster must propose before the node reports that none of its listed builders ever wins. Blocks count from the Gloas
+/// fork or from the last change of the builder list, whichever is later.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
 /// The sample size, in blocks per listed builder, for reporting that one builder never wins. With 3 builders on the cluster's list, a

@@ -23,7 +23,10 @@ const EPOCHS_AHEAD: u64 = 1;
 /// Before Gloas, a validator client with active validators is reported as silent if it sends no fee recipients within this many epochs.
 const SILENT_EPOCHS: u64 = 3;
 
-/// Assesses the validator client's Gloas readiness once per slot, based on what it has sent. Never returns.
+/// Checks once per slot whether the validator client is ready for Gloas. Never returns.
+///
+/// The check compares the fee recipients, gas limits and builder authorisations that the client has sent with the cluster's settings.
+/// Problems are logged, and shown in the node's status.
 pub(super) async fn watch(chain: &ChainClient) {
     let spec = &chain.config.spec;
     let status = &chain.config.status;

@@ -39,15 +39,13 @@ impl<S: PartialEq> Schedule<S> {
         now >= self.due
     }
 
-    /// Records the result of testing a beacon node, signer or other service for Gloas support, and schedules the next test. `gaps` are the
-    /// problems found. The test passes if there are none, apart from possible false alarms.
+    /// Records the result of testing a service, such as a beacon node, for Gloas support, and schedules the next test. `gaps` are the
+    /// problems found. The test passes if `gaps` is empty, or if `Gap::is_inconclusive` is true for every gap.
     ///
-    /// Returns whether the node's status should show this result. It is false only if all of these hold, so that restarting a service
-    /// raises no alert:
+    /// Returns true if the node's status should show this result.
     ///
-    /// - The service has passed before.
-    /// - The test failed only for lack of a usable response.
-    /// - Fewer than `TRIES` tests in a row have failed.
+    /// Restarting a service should not raise an alert. So if a service that has passed before merely gives no usable response, this returns
+    /// false until `TRIES` tests in a row have failed.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;

@@ -1,10 +1,9 @@
 //! Warns about a builder that paid less for one of the cluster's blocks than its bid promised.
 //!
-//! The protocol does not enforce such a promise. So the cluster's builder list gives each builder a limit, `trusted_gwei`, up to which its
-//! promises count when bids are compared.
+//! The protocol does not enforce such a promise, so the cluster relies on it only up to the builder's `trusted_gwei` setting. The operators
+//! clear the warning by lowering that setting to what the builder actually paid, or less.
 //!
-//! The warning lasts as long as that limit is higher than what the builder paid. It has no timeout, because the cluster's next block, and
-//! so the next chance to notice, may be months away.
+//! The warning has no timeout, because the cluster's next block, and so the next chance to notice, may be months away.
 
 use std::collections::BTreeMap;
 
@@ -32,12 +31,13 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// Finds the latest block in which a builder in `listed` broke its promise to pay, and returns the slot and that builder.
+/// Returns a warning about the latest block for which one of the cluster's builders (`listed`) broke its promise to pay.
 ///
-/// When the cluster compares bids, it relies on a promise only up to the builder's `trusted_gwei` setting. So an underpayment counts as a
-/// breach only if the builder also paid less than that.
+/// The cluster relies on a promise only up to the builder's `trusted_gwei`. So a payment is a breach only if it is below both the promise
+/// and `trusted_gwei`.
 ///
-/// The result includes a `phalanx suggest builders` command that sets `trusted_gwei` to zero for every builder with a breach.
+/// The warning has the slot, the builder, and a `phalanx suggest builders` command that sets `trusted_gwei` to zero for every builder with
+/// a breach in `fees`.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
@@ -54,12 +54,12 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<Broken
     Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
-/// Returns true if `builder` built the block that `fee` describes, and paid less than both of these:
+/// Returns true if the payment record `fee` shows that `builder` built the block and broke its promise to pay.
 ///
-/// - The amount that its bid promised.
-/// - `builder.trusted_gwei`, the largest promise that the cluster trusts from this builder.
+/// The cluster relies on a bid's promise only up to `builder.trusted_gwei`. So a breach is a payment below the smaller of the promise and
+/// that limit. For example, with a promise of 5 ETH and a limit of 2 ETH, paying 3 ETH is no breach.
 ///
-/// A missing payload is not a breach. The cluster's block may have been late, and a builder may then withhold its payload.
+/// A missing payload is not a breach either. The cluster's block may have been late, and a builder may then withhold its payload.
 fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
     fee.outcome == FeeOutcome::Underpaid
         && fee.promise_paid_gwei.is_some_and(|paid| paid < builder.trusted_gwei)

@@ -53,7 +53,8 @@ const READABLE: [&str; 9] = [
 pub(super) struct CurrentFiles {
     config: Config,
     log: Option<PathBuf>,
-    /// The cached list of files that the sandboxed node may access, and the working directory against which their paths were resolved.
+    /// A cache of which paths the sandboxed node may access, with the working directory for which the cache was built (`None` if unknown).
+    /// The paths come from `config` and may be relative there, so the cache is rebuilt if the working directory changes.
     derived: Mutex<(Option<PathBuf>, Files)>,
 }
 
@@ -204,8 +205,10 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
     files
 }
 
-/// Returns the system paths that a sandboxed node may read directly, without having its parent process open them. Leaves out any path that
-/// contains the node's own files or one of `secrets`.
+/// Returns the system paths that the sandboxed node may read directly, without asking its parent process to open them.
+///
+/// Access to a directory covers everything inside it, which could expose secrets that the operator stores there. So a path is left out if
+/// it contains the keystores, the cluster lock, `chain.json` or one of `secrets`.
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];

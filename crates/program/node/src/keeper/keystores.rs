@@ -117,11 +117,11 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. The result depends on whether every validator then has its key share:
+    /// Decrypts all keystores in a dry run of the node's startup. Returns the errors from reading and decrypting them, or an empty list if
+    /// every validator has its key share.
     ///
-    /// - If so, returns an empty list.
-    /// - If not, returns the errors from reading and decrypting the keystores. If there were no errors, some keystores are simply absent.
-    ///   The list is then empty, and a warning is logged.
+    /// A keystore that is simply absent is not an error, because a node can start without it. If that is the only problem, this logs a
+    /// warning and also returns an empty list.
     ///
     /// Uses one thread, because decryption needs a lot of memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {

@@ -1,9 +1,10 @@
-//! Decides whether a node runs in the sandbox ("confined"), which keeps its networking code away from the key shares. It starts without the
-//! sandbox in only three cases:
+//! Decides whether a node runs in the sandbox ("confined"), which keeps its networking code away from the key shares. A node starts
+//! unsandboxed in only three cases:
 //!
 //! - A setting prevents sandboxing.
 //! - The operator has approved a key ceremony, or has restored a backup. The networking code may then have to handle key shares.
-//! - The system does not support the sandbox, and the node has never run in it.
+//! - The system does not support the sandbox, and this node has never run sandboxed. A node that has run sandboxed before refuses to start
+//!   instead.
 //!
 //! An attacker who controls a sandboxed node cannot bring about any of these.
 
@@ -30,11 +31,11 @@ pub enum UnconfinedReason {
     Setting,
     /// This system does not support the sandbox. The string says why.
     System(String),
-    /// The node runs without the sandbox because `--switch-keymanager-address` is set. It sends its new keystores to that keymanager API
-    /// when its key shares are replaced.
+    /// The node runs without the sandbox because `--switch-keymanager-address` is set.
     ///
-    /// A sandbox would not protect those keystores. While the API is down, compromised code inside the sandbox could listen on the API's
-    /// port and receive them.
+    /// The sandbox exists to keep the key shares away from the network code, and with this setting it could not do that. The node sends its
+    /// keystores to the keymanager API at that address. While the API is down, compromised code in the sandbox could listen on the API's
+    /// port and receive the keystores.
     KeyManager,
     /// The node runs without the sandbox because the cluster lock file or the identity key file is a pipe. A pipe can be read only once,
     /// but with the sandbox two processes would each have to read it.
@@ -42,8 +43,8 @@ pub enum UnconfinedReason {
     /// The node runs without the sandbox because it has to take part in a key ceremony, which needs access to the key shares. This lasts
     /// from when the operator approves the cluster change until the node runs with the new cluster lock.
     Ceremony,
-    /// The node runs without the sandbox because it was restored from a backup, and may still have to fetch newer key shares from its
-    /// peers. A sandboxed node must never see key shares, so it could not do that.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. Fetching key shares is not
+    /// possible in the sandbox, which must never see them.
     Recovery,
 }
 
@@ -57,9 +58,11 @@ impl UnconfinedReason {
         UnconfinedReason::decide(config, sandbox::blocker)
     }
 
-    /// Returns the reason why the node's network code has to run without the sandbox (unconfined), or `None` if it runs in the sandbox.
+    /// Decides whether the node's network code runs in the sandbox. Returns `None` if it does. Otherwise returns the reason: a setting, a
+    /// key ceremony or recovery, or a system without sandbox support.
     ///
-    /// `blocker` tests whether the system supports the sandbox, and returns an explanation if it does not.
+    /// Fails if the sandbox is required but cannot be used. `blocker` probes the system, and returns an explanation if the sandbox is not
+    /// supported.
     fn decide(
         config: &Config,
         blocker: impl FnOnce() -> io::Result<Option<String>>,

@@ -26,18 +26,18 @@ use crate::Config;
 pub(crate) struct NodeFacts {
     /// Whether this node uses an external validator client, such as Lighthouse, to sign with its key shares.
     pub(crate) has_client: bool,
-    /// The gas limit that the validator client must sign in its next proposer preferences, according to the chain's gas limit schedule. See
-    /// [`scheduled_gas_limit`].
+    /// The gas limit that the chain's schedule prescribes for the validator client's next proposer preferences. `None` if Gloas is not
+    /// scheduled, or if the schedule has no usable limit.
     pub(crate) scheduled_gas_limit: Option<u64>,
 }
 
 /// The result of updating the validator client's proposer config.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
-    /// Whether the validator client needs a restart, because this update replaced a proposer config file that the client may have loaded.
+    /// True if this update replaced a proposer config file that the validator client may have loaded. The client then needs a restart.
     ///
-    /// Also true if the operator had deleted the old file in response to a reported problem, since a running client still uses its
-    /// contents.
+    /// Writing a missing file also counts if the previous update found a problem with the file. The operator may have deleted the faulty
+    /// file, but a running client still uses its contents.
     pub(crate) is_rewritten: bool,
     pub(crate) problem: Option<Problem>,
 }
@@ -52,10 +52,11 @@ pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> O
     schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
 }
 
-/// Checks the validator client's proposer config if Phalanx did not write it or someone has edited it, because the node never overwrites
-/// such a file. Returns the problem found, and writes nothing.
+/// Checks that a proposer config which someone else wrote or edited matches the cluster's settings, such as the fee recipients. Returns the
+/// problem found, and writes nothing. The node never overwrites such a file, so the operator has to fix any mismatch.
 ///
-/// Returns `None` if the cluster files are unusable, because other checks report that.
+/// Returns `None` without checking if the file is missing, or if Phalanx wrote it and it is unedited. Also returns `None` if the cluster
+/// files are unusable, because other checks report that.
 pub fn check_proposer_config(config: &Config) -> Option<Problem> {
     let path = config.proposer_config_path();
     let existing = proposer_config::read(&path);
@@ -74,7 +75,8 @@ pub fn check_proposer_config(config: &Config) -> Option<Problem> {
     writer.load_settings(facts.scheduled_gas_limit)?.problem_with(&existing, &path, facts.has_client)
 }
 
-/// A file's inode, length and change time. Differs whenever the file is replaced or modified.
+/// File metadata that changes whenever the file is replaced or modified: the inode, the length, and the change time in seconds and
+/// nanoseconds. `None` if the file is missing or its metadata cannot be read.
 type Stamp = Option<(u64, u64, i64, i64)>;
 
 fn stamp(path: &Path) -> Stamp {
@@ -91,7 +93,10 @@ struct Inputs {
     scheduled_gas_limit: Option<u64>,
 }
 
-/// Writes or checks the validator client's proposer config during one run of the node. Its methods block.
+/// Keeps the validator client's proposer config file in line with the cluster's settings, such as the fee recipients.
+///
+/// A missing or outdated file is written afresh. A file that someone else has written or edited is only checked for mismatches. The methods
+/// do blocking I/O.
 pub(crate) struct Writer {
     config: Config,
     /// The cluster lock. It can take up megabytes, so this weak reference does not keep it in memory. If it has been dropped, it is reread
@@ -101,16 +106,19 @@ pub(crate) struct Writer {
     network: eth::Version,
     /// This operator's index in the cluster lock's operator list.
     position: usize,
-    /// The verified builder registrations that override a validator's fee recipient or gas limit in the cluster lock.
+    /// The verified builder registrations from `--overrides-file`, which replace a validator's fee recipient or gas limit in the cluster
+    /// lock.
     ///
-    /// They stay in this map even if the file that they came from is lost. The node keeps using them for its duties in that case, and the
-    /// validator client's config must match.
+    /// An entry stays here even if that file is lost. The running node keeps using the registration in that case, so the validator client
+    /// must keep using it too.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// When the next builder registration whose timestamp is still in the future takes effect, in Unix seconds. `None` if there is none.
     next_due: Option<u64>,
     settings: Option<(Inputs, Settings)>,
-    /// The file's inode, length and change time at the last update, and whether an external validator client was in use then. Used to skip
-    /// unnecessary updates. `None` if the last update has to be retried.
+    /// What the last `update` saw: the proposer config file's metadata, and whether an external validator client was in use. `update` skips
+    /// reading and writing the file if both still match.
+    ///
+    /// Reset to `None` to force a new check, for example when the settings that belong in the file have changed.
     checked: Option<(Stamp, bool)>,
     problem: Option<Problem>,
     has_logged_write_error: bool,

@@ -20,8 +20,10 @@ use crate::error::Failure;
 /// No request returns a secret, or approves a cluster change or an exit in the operator's name.
 ///
 /// Key shares can have an expiry epoch, after which they stop signing. A request can set the expiry or bring it forward, but cannot
-/// postpone or remove it. During a resharing, the operators agree on such an epoch. Only that key ceremony can commit this node to it, or
-/// undo the commitment.
+/// postpone or remove it.
+///
+/// A resharing sets an expiry too, and removes it again if the resharing aborts before this node has signed the new cluster lock. Those two
+/// operations are not available as requests.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the slashing protection database, or sign with the key shares.
@@ -33,14 +35,16 @@ pub(crate) enum Request {
     Prepare(#[serde(skip)] PreloadedFiles),
     /// Notifies the process that holds the key shares that the node is ready to start: it has read its files and bound its ports.
     Prepared,
-    /// Begin decrypting the keystores now, instead of at the `Open` request. This only speeds up the start, so the node may skip it.
+    /// Asks the keeper, the process that holds the key shares, to start decrypting the keystores now instead of at the `Open` request. This
+    /// only speeds up the start, so the node need not send this request.
     DecryptAhead,
-    /// Open the slashing protection database. Allowed only once each time the node runs.
+    /// Open the slashing protection database, and choose the safety checks to run before signing. Allowed only once each time the node
+    /// runs.
     ///
     /// - `chain`: the beacon chain's constants and fork schedule, as JSON.
-    /// - `has_new_shares`: this is the first start since the node received new key shares.
-    /// - `is_unused`: the shares are new, and nothing can have been signed with them. False if the node starts after the first slot in
-    ///   which they may sign.
+    /// - `has_new_shares`: this is the first start since the node received new key shares. The node then begins no doppelganger check.
+    /// - `is_unused`: in addition, the first slot in which the new shares may sign has not ended, so they cannot have signed anything. The
+    ///   node may then skip asking its peers whether the database is out of date.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Long-poll for the validators whose key shares are decrypted. The field is the decryption progress that the node last saw. The
     /// response comes as soon as the progress differs from that, or immediately if the field is `None`.
@@ -52,10 +56,11 @@ pub(crate) enum Request {
     /// Update `proposer-config.json`, which configures the validator client. If Charon or the operator wrote or edited that file, leave it
     /// unchanged and only compare it with the cluster's settings.
     UpdateProposerConfig(NodeFacts),
-    /// Return the paths of the secrets that other users can read.
+    /// Return the paths of secret files that other users of this machine can read, such as the identity key or keystore passwords. For a
+    /// key share's file, the result names its directory.
     ExposedSecrets,
-    /// Return a copy of the current key shares, encrypted to these `age` public keys. Each key belongs to one of the node's backups, which
-    /// holds the secret key.
+    /// Return a copy of the current key shares, encrypted to these `age` recipients. Each backup of the node contains its own `age`
+    /// identity, so the recipients determine which backups can decrypt the copy.
     Seal(Vec<String>),
     /// Delete the key shares of previous cluster locks. Fails unless they expired more than `KEPT_EPOCHS` epochs ago and a backup holds the
     /// current shares.
@@ -65,8 +70,10 @@ pub(crate) enum Request {
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
     Usage,
-    /// Wait until the operator asks to stop the node. A sandboxed node keeps this request pending with the process that holds the key
-    /// shares, and shuts down when that process responds.
+    /// Respond only once the operator has asked to stop the node.
+    ///
+    /// The operator's signals go to the keeper, the parent process that holds the key shares. So the sandboxed child process sends this
+    /// request at startup, and shuts down when the response arrives.
     AwaitStop,
     /// Wait until the ledger's thread has ended.
     AwaitClosed,
@@ -94,8 +101,10 @@ pub(crate) enum Response {
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
     Shares(Decryption, BTreeSet<GroupKey>),
-    /// An encrypted copy of the node's key shares, as JSON. It is encrypted to the recovery keys in the node's backups, so that a node
-    /// restored from an older backup can recover these shares.
+    /// The response to `Request::Seal`: an encrypted copy of the node's key shares, as JSON.
+    ///
+    /// The peers store this copy. A node restored from an older backup downloads the copy from a peer, and decrypts it with a secret key
+    /// from that backup.
     #[serde(rename = "Parcel")]
     ShareBundle(String),
     /// Metrics of the process that holds the key shares: its CPU time, and the number of warnings and errors per log topic since the
@@ -109,17 +118,20 @@ pub(crate) enum Response {
 /// The progress of keystore decryption, as reported to the node by the process that holds the key shares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// A change counter, incremented whenever more key shares become ready for use. The node waits for this struct to change, so an
-    /// increment notifies it of those shares. The value itself means nothing.
+    /// A counter that wakes the node when more key shares can be used for signing. The decryption thread increments it, and the node
+    /// long-polls for changes with `Request::Shares`. Only the change matters, not the value.
     pub(crate) uses: u64,
-    /// How many times the progress of keystore decryption has been logged. The node waits for this struct to change, so each increment also
-    /// wakes it to pick up the key shares decrypted so far.
+    /// A counter that the decryption thread increments each time it logs its progress.
+    ///
+    /// The node takes each increment as its cue for work that is too slow to do after every decrypted share, such as requesting selection
+    /// proofs from the newly usable shares.
     pub(crate) reports: u64,
     /// The result of the decryption: true if at least one keystore has opened. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,
 }
 
-/// How a node's run ended. The node reports this to its keeper, the process that holds the key shares.
+/// Why the node's sandboxed child process is exiting. The child reports this to its parent, the keeper, which returns the same outcome from
+/// `run`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Ended {
     Stopped,

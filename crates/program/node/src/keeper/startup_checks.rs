@@ -28,13 +28,14 @@ pub(crate) struct StartupChecks {
 }
 
 impl StartupChecks {
-    /// Decides whether the node runs a doppelganger check, and whether its peers must confirm that its slashing protection database is up
-    /// to date. Also updates the file that marks a doppelganger check as pending.
+    /// Chooses the safety checks that the node runs before it signs: the doppelganger check, and asking the peers whether the slashing
+    /// protection database is up to date. Also updates the file that marks a doppelganger check as pending.
     ///
-    /// Call this before the database is created, because a missing database is how the node recognises its first start.
+    /// Call this before the database is created, because a missing database is how the node recognises that it has never run.
     ///
-    /// - `has_new_shares`: this is the first start with new key shares.
-    /// - `are_shares_unused`: the shares are new, and no other process can have signed with them.
+    /// - `has_new_shares`: the node has not run with its current key shares yet. No new doppelganger check begins, because it would mistake
+    ///   the old shares' attestations for a doppelganger's.
+    /// - `are_shares_unused`: in addition, no other process can have signed with the new shares. The node may then skip asking its peers.
     pub(super) fn select(
         config: &Config,
         spec: &Spec,

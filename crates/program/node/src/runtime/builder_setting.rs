@@ -1,5 +1,8 @@
-//! Follows the peers' `builder-api` setting if the operator has not set it. Also shows in the node's status which nodes prevent builder
-//! blocks by having that setting off.
+//! Adopts the cluster's `builder-api` setting if this node's operator has not set the flag. The node turns the setting on once more than
+//! half of all operators have enabled it explicitly.
+//!
+//! If an operator has enabled the setting explicitly, but too few nodes have it on to sign a builder's block, the status lists the nodes
+//! that have it off. That does not apply from Gloas on if the cluster has a builder list, which enables bids on every node.
 
 use std::sync::atomic::Ordering;
 

@@ -72,11 +72,13 @@ impl Runtime {
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
-    /// Returns true if the node cannot currently sign with all of its key shares: its signers are missing some, a safety check is blocking
-    /// attestations, or the doppelganger check is still running. The current shares are then not known to work, so the node must not delete
-    /// any old shares that they replaced.
+    /// Returns true if the node cannot currently sign with all of its key shares. That is the case if its signers lack some shares, if it
+    /// is withholding attestations as a precaution against slashing, or if the doppelganger check is still running.
     ///
-    /// If an external validator client holds the shares, false does not prove that they work. Only its attestations can show that.
+    /// After a resharing, the node keeps its old shares on disk for a while. It must not delete them while this returns true, because the
+    /// new shares are not known to work.
+    ///
+    /// If an external validator client holds the shares, false does not prove that they work. Only the client's attestations can show that.
     fn cannot_use_shares(&self) -> bool {
         let Components { engine, own_signing, keys, .. } = &self.parts;
         let lacks_shares = own_signing
@@ -85,8 +87,10 @@ impl Runtime {
         lacks_shares || engine.withholds().is_some() || engine.is_checking_for_doppelgangers()
     }
 
-    /// Updates the node's status and metrics with two facts from the duty engine: whether it is withholding attestations as a precaution
-    /// against slashing, and what the startup slashing protection check is still waiting for.
+    /// Copies two facts from the duty engine to the node's status and metrics:
+    ///
+    /// - Whether the engine is withholding attestations as a precaution against slashing.
+    /// - The progress of the startup check that the slashing protection database is up to date, such as how many peers have responded.
     pub(super) fn note_withheld(&mut self) {
         let check = self.parts.engine.start_check();
         if check != self.start_check {

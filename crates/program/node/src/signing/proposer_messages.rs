@@ -15,10 +15,10 @@ use validator_client::Client;
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
-/// The maximum backoff between signing attempts, in slots.
+/// The maximum backoff, in slots, between attempts to sign proposer preferences and builder request authorisations (Gloas).
 ///
-/// Attempts back off because a remote signer may be down for a while. The maximum is low because a beacon node that lacks the proposer
-/// preferences builds a payload whose fees go to nobody.
+/// Attempts back off because a remote signer may be down for a while. The maximum is low because the preferences tell the beacon node the
+/// fee recipient. Without them, the beacon node builds a payload whose fees are lost.
 const MAX_BACKOFF: u64 = 4;
 
 /// How far into a slot, in percent, proposer preferences are signed. Signing a whole epoch's preferences earlier would delay the slot's
@@ -77,8 +77,10 @@ impl ProposerMessages {
         }
     }
 
-    /// Restarts the tasks that sign proposer preferences and `BuilderRequestAuth` messages, for every epoch whose duties are still stored
-    /// here. Called when more key shares or different builders become available.
+    /// Restarts the signing of proposer preferences and `BuilderRequestAuth` messages, reusing the proposer duties that earlier calls of
+    /// `request` have stored.
+    ///
+    /// Call this when there may be more to sign: after more key shares have been loaded, or after the cluster's builder list has changed.
     pub(crate) fn request_again(&self) {
         let resolved: Vec<EpochDuties> = {
             let epochs = self.epochs.lock();

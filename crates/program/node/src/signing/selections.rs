@@ -24,13 +24,13 @@ struct Batch {
     begin_ns: i64,
 }
 
-/// Splits the selection proofs for an epoch's remaining slots into batches, and schedules when each batch is signed.
+/// Splits the epoch's remaining slots into batches, and schedules when to sign the selection proofs of each batch.
 ///
-/// Normally one batch starts per slot, after that slot's attestations are due. Every batch but the last covers at least two slots, so the
-/// signing gets ahead of the duties.
+/// A batch covers enough slots for about `PROOFS_IN_A_BATCH` proofs. Normally the node signs one batch per slot, after that slot's
+/// attestations are due. Every batch but the last covers at least two slots, so the proofs are ready ahead of their slots.
 ///
-/// A batch starts immediately instead if it covers the current slot, or if the cluster has so few validators that a whole epoch fits in one
-/// batch.
+/// A batch is signed immediately instead if it covers the current slot, or if the cluster has so few validators that a whole epoch fits in
+/// one batch.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
     let now = spec.slot_at_ns(now_ns);
     let end = spec.first_slot(Epoch(epoch.0 + 1));

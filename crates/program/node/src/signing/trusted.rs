@@ -28,7 +28,8 @@ pub(crate) struct OwnShares {
     pub(super) custody: CustodyHandle,
     pub(super) keys: Arc<KeyTable>,
     pub(super) share: ShareIndex,
-    /// The validators whose key shares are decrypted and ready to sign, as last reported by the key-holding process behind `keeper`.
+    /// The validators whose key shares are decrypted and ready to sign, as last reported by the keeper, the process that holds the key
+    /// shares.
     pub(super) held: Mutex<BTreeSet<GroupKey>>,
 }
 
@@ -45,14 +46,15 @@ impl OwnShares {
         Ok(Arc::new(shares))
     }
 
-    /// Waits until this node's validator keystores have been decrypted. Returns true if at least one was.
+    /// Follows the decryption of this node's keystores until it has finished. Returns true if at least one keystore was decrypted.
     ///
-    /// After each progress update, it calls one of these:
+    /// Another thread or process decrypts the keystores, and sends progress updates. Each update calls one of two callbacks:
     ///
-    /// - `on_report`, if the update was logged or is the last one. This callback may be expensive.
-    /// - `on_ready`, for all other updates, which mean that more key shares can sign.
+    /// - `on_report` for the occasional updates that also appear in the log, and at the end. Put slow work here.
+    /// - `on_ready` for the frequent updates in between, which mean that more key shares can sign.
     ///
-    /// It then calls `urgent` with the validators whose shares are ready, to ask which ones to decrypt next.
+    /// After each update but the last, `urgent` gets the validators that can already sign. It returns the other validators whose keystores
+    /// should be decrypted next.
     pub(super) async fn follow(
         &self,
         on_ready: impl Fn(),
@@ -74,11 +76,11 @@ impl OwnShares {
         false
     }
 
-    /// Signs the messages with this node's own keystores. Skips any block or attestation that is not recorded in the slashing protection
-    /// database.
+    /// Signs the messages with this node's own keystores. A block or attestation that the slashing protection database has not recorded is
+    /// left out of the result, and the other messages are still signed.
     ///
-    /// Returns an empty map unless those keystores can sign all the messages. Some key shares may be in a remote signer, for example.
-    /// `signer::Signers` then splits the messages between the signers, and calls them in parallel.
+    /// If the keystores lack the key share for any of the messages, this signs nothing and returns an empty map. For example, some shares
+    /// may be in a remote signer. The caller then falls back to splitting the messages between all signers, which sign in parallel.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],

@@ -43,13 +43,14 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// The time that the duty engine treats as the node's start, if the key shares have never signed. The node signs from the following
-    /// slot on, and skips asking its peers whether its slashing DB is out of date.
+    /// `Some` if this is the node's first start with new key shares, and the first slot in which they are valid has not ended. The shares
+    /// then count as unused, so the node skips asking its peers whether its slashing DB is outdated.
     ///
-    /// `None` unless this is the first start with new shares, and the first slot in which they may sign has not ended yet.
+    /// The duty engine takes the value as its start time, and signs only in later slots. If the shares' first slot has already begun, the
+    /// value is backdated to just before that slot, so that the node can still sign in it.
     pub(super) unused_since: Option<duty::Time>,
-    /// True if this is the first start since the node received new key shares. Unlike `unused_since`, it is set even if the node starts
-    /// late and misses the first slot in which those shares may sign.
+    /// True if this is the node's first start with new key shares. The node then begins no doppelganger check, which could mistake recent
+    /// attestations from the old shares for a doppelganger's.
     pub(super) has_new_shares: bool,
 }
 

@@ -67,8 +67,8 @@ pub(super) struct Signing {
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// The startup state and channels that `Parts::follow_lifecycle` passes to the background tasks that handle cluster changes, restores and
-/// backups.
+/// The inputs for starting the background tasks that handle cluster changes, restores and backups. They include state loaded at startup,
+/// such as the peer list, and channels for updates, such as the peers' fee recipient changes.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) proofs: changes::KnownProofs,
@@ -118,8 +118,9 @@ impl Parts<'_> {
 
     /// Sets up the validator API server and the built-in validator client.
     ///
-    /// `first_slot` is the slot with which the built-in client starts, even if that slot has already begun. It is set only on the first
-    /// start with new key shares. Otherwise the client starts with the next slot.
+    /// The built-in client normally skips the slot that is in progress. But all nodes restart together when they switch to new key shares,
+    /// and would all miss the new shares' first slot. In that case `first_slot` names the slot, and the client performs the slot's duties
+    /// even if the slot has already begun.
     pub(super) async fn start_signing(
         &self,
         chain: &ChainClient,
@@ -203,7 +204,10 @@ impl Parts<'_> {
         move |is_present| status.note_risk(risk, is_present)
     }
 
-    /// Starts the tasks that follow the beacon nodes and the execution node.
+    /// Spawns the background tasks that watch the chain through the beacon nodes and the execution node. They send chain events to
+    /// `engine`, and track things such as validator statuses, inclusion of published messages, earnings and Gloas readiness.
+    ///
+    /// Also spawns the tasks that update the proposer config, save the failure history and check file permissions.
     pub(super) fn follow_chain(
         &self,
         tasks: &mut Tasks,

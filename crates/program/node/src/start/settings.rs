@@ -20,8 +20,10 @@ use crate::keeper::startup_checks::StartupChecks;
 use crate::process::OpenFiles;
 use crate::{Config, Error};
 
-/// Builds the validator API server's configuration. Its request timeout is slightly longer than the engine may hold a request, so that
-/// clients receive the engine's reason for a failure.
+/// Builds the configuration of the API server for validator clients.
+///
+/// Phalanx's duty engine may keep a request waiting, for example until the cluster reaches consensus. The server's timeout of three slots
+/// is slightly longer than that wait can be. So if a duty fails, the client receives the engine's reason instead of a bare timeout.
 pub(super) fn server(spec: &Spec, tls: Option<Tls>) -> ServerConfig {
     let slot = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs());
     let connections_max = OpenFiles::of_process().api_connections();

@@ -20,13 +20,15 @@ use crate::keeper::proposer_config::check_proposer_config;
 use crate::keeper::{begins_after_charon, read_files};
 use crate::{Config, Error};
 
-/// Performs a dry run of the node's startup. `Ok` means that the node would start. It holds a message for each problem that would make the
-/// node skip a keystore that it needs.
+/// Performs a dry run of the node's startup, and returns `Ok` if the node would start.
+///
+/// A node can start without some of its key shares. If any share would be missing, the returned list has the errors from the keystores that
+/// had to be skipped. Otherwise the list is empty.
 ///
 /// # Errors
 ///
-/// The node would not start. The errors are the same as for [`crate::run`], except that the dry run ignores a port or ledger that is
-/// already in use, and anything that depends on a beacon node's response.
+/// The node would not start, for example because a keystore holds a validator's whole key. The errors are the same as for [`crate::run`],
+/// except that the dry run ignores a port or ledger that is already in use, and anything that depends on a beacon node's response.
 pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     check_settings(config)?;
     let first_action = switch::first_action(config)?;

@@ -68,8 +68,11 @@ async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerInde
     }
 }
 
-/// Saves the latest success or failure of each component, such as a beacon node or signer, whenever the set of unresolved failures changes.
-/// Also clears the failures that the operator has dismissed with `status --dismiss`. Without failures, it never touches the disk.
+/// Keeps `attempts.json` in the data directory up to date. Never returns. The file has the latest success or failure of each component,
+/// such as a beacon node or signer.
+///
+/// This loop rewrites the file whenever the set of unresolved failures changes. It also clears the failures that the operator has dismissed
+/// with `status --dismiss`. While there are no failures, the loop does not touch the disk.
 async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;

@@ -16,12 +16,12 @@ use tokio::time::sleep;
 use super::Status;
 use crate::keymanager::FailedImports;
 
-/// How often to request the peers' status while one of them reports that it cannot perform its duties. The interval is `RETRY_AFTER *
-/// POLL_INTERVAL`. The regular refresh could take a minute to show that the peer has recovered.
+/// The number of `POLL_INTERVAL` ticks between status requests to the peers, while a peer reports that it cannot perform its duties.
+/// Without these extra requests, this node could take a minute to notice that the peer has recovered.
 const RETRY_AFTER: u64 = 5;
 
-/// Once per this many ticks of `POLL_INTERVAL`, the node notes when each problem in its status report began. That is often enough, because
-/// these times are only displayed to the minute.
+/// The node looks for new problems in its status every `ONSETS_AFTER * POLL_INTERVAL`. A problem's start time is the time of the first
+/// check that sees the problem. That is precise enough, because start times are displayed only to the minute.
 const ONSETS_AFTER: u64 = 5;
 
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);

@@ -25,18 +25,22 @@ struct Kept {
     /// Opens the file under test as a starting node does, and returns a closure that writes to it. The closure takes a number and stores it
     /// in the file, so that the test can later tell which write survived a kill.
     open: fn(&Scene) -> Change<'_>,
-    /// Reads the file under test, and returns the sequence number of the latest write that it holds. The test numbers its writes from 1,
-    /// and 0 means that the file is missing. If the file is damaged, the function either returns 0 or panics.
+    /// Reads the file under test, and returns the number of the latest write that the file contains. The test numbers its writes from 1.
+    ///
+    /// Returns 0 if the file is missing. For a damaged file, the function may return 0 or panic. Either fails the test when it expects an
+    /// earlier write to have survived.
     read: fn(&Scene) -> u8,
 }
 
-/// When the storage code under test guarantees that written data is in its file, and so survives the process being killed.
+/// How soon a write reaches its file, and so survives the process being killed. Each file under test declares one of these guarantees, and
+/// the kill test checks it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Promise {
-    /// The storage code under test writes synchronously: the data is in its file by the time the write function returns.
+    /// A write is in the file by the time the write function returns, so the test requires every completed write to survive a kill. The
+    /// test does not check for an fsync.
     AtReturn,
-    /// The data is in the file under test as soon as the write call returns. However, the file is locked, so the test cannot read it until
-    /// the writing process has ended.
+    /// Like `AtReturn`, every completed write must survive a kill. But the process that writes the file keeps it locked, so the test reads
+    /// the file only after killing that process.
     AtReturnAndLocked,
     /// The storage code writes in the background: the data reaches its file soon after the write call returns, even if no further write
     /// follows.
@@ -176,11 +180,14 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// Tests that the file described by `kept` survives its writer being killed. The writes are numbered, and the file must start out at write
-/// 2. A child process continues from write 3, and is killed soon after it completes write `KILLED_AFTER`.
+/// Tests that the file described by `kept` survives when the process that writes it is killed. Each write stores its own sequence number.
+/// Call this after `kill_after_two_changes`, which makes writes 1 and 2.
 ///
-/// The file must then hold the last write that the child completed, or the one that was in progress. A file that is written in the
-/// background may lag behind, but must have reached write `KILLED_AFTER`.
+/// A child process continues from write 3, and is killed soon after write `KILLED_AFTER`. The file may then hold the write that was in
+/// progress. The oldest write that it may hold depends on `kept.promise`:
+///
+/// - With `Promise::InBackground`, write `KILLED_AFTER`, which the test saw in the file before the kill.
+/// - Otherwise, the last write that returned.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {

@@ -82,7 +82,7 @@ fn encrypting(passphrase: &Passphrase, work_factor: u8) -> io::Result<age::strea
 pub struct Sealed(Vec<u8>);
 
 impl Sealed {
-    /// Reads a file, and checks what can be checked without the passphrase.
+    /// Reads an encrypted backup file without decrypting it. Checks only the file's size and its `age` header.
     ///
     /// # Errors
     /// The file cannot be read, is too long, or is not encrypted with age under a passphrase.

@@ -57,7 +57,8 @@ pub struct Collected {
     pub validators: usize,
     /// The number of validators that have no keystore in the backup.
     pub without_keystore: usize,
-    /// Whether keystores need a passphrase that is not in the backup.
+    /// True if at least one keystore in the backup is encrypted with a passphrase that the backup does not contain. The operator then needs
+    /// that keystore passphrase after a restore, in addition to the backup's own passphrase.
     pub lacks_passphrase: bool,
     /// The hashes of the cluster locks for which the backup holds all of the node's key shares.
     pub with_shares: Vec<Root>,
@@ -273,8 +274,10 @@ impl Files {
         self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
     }
 
-    /// Adds to the backup the files of the next cluster lock, which a key ceremony has produced but the node has not switched to yet. Its
-    /// keystores are not added here, but returned for the caller to add.
+    /// Adds to the backup the result of a key ceremony that the node has not switched to yet: the new cluster lock, and related files such
+    /// as the signing history and exits.
+    ///
+    /// The new keystores are not added, but returned for the caller to add.
     fn copy_next(
         &mut self,
         lock_rotation: &LockRotation,

@@ -15,8 +15,9 @@ pub(super) const FORMAT: u64 = 6;
 /// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
 const DROPPED: &str = ".dropped";
 
-/// Files to back up if a cluster change has finished its key ceremony, but the node has not switched to the new cluster lock yet. They are
-/// stored next to the directory that holds the new lock and keystores, rather than inside it.
+/// Three files to back up while a node waits to switch to the result of a key ceremony: the ID of the cluster change, a copy of the lock
+/// being replaced, and the new peers' addresses. Both on disk and in the backup, they lie next to the directory with the new lock and
+/// keystores.
 ///
 /// The ceremony's journal (its log for resuming after a restart) is not backed up, because the ceremony's result supersedes it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
@@ -53,14 +54,15 @@ pub const NAMED_FILES: [&str; 8] = [
     "vc-tls-client-ca-file",
 ];
 
-/// Returns where a backup or a restored directory keeps the file that the command-line option `flag` names, such as a passphrase file. The
-/// path is relative.
+/// Returns the path `named-files/<flag>`, relative to the root of a backup or of a restored data directory.
+///
+/// Some command-line flags point to a file, such as a passphrase file. A backup stores its copy of such a file at this path.
 pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
 }
 
-/// Returns the path inside a backup archive for the file `name` that a key ceremony has produced for a pending cluster change, such as the
-/// new cluster lock.
+/// Returns the path inside a backup archive for a key ceremony's output file, such as the new cluster lock. `name` is the file's name.
+/// These files belong to a cluster change that has not taken effect yet.
 pub(super) fn in_result(name: &str) -> String {
     format!("{}/{}/{name}", names::NEXT, lock_rotation::OUTPUT)
 }
@@ -86,7 +88,8 @@ pub struct Manifest {
 /// over. This is the serialised form of [`slashing::Handover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promise {
-    /// The last epoch in which the backed-up key shares may sign, before new shares take over.
+    /// The last epoch in which the backed-up key shares may sign. A key ceremony to replace these shares had set this limit before the
+    /// backup was made.
     pub last_epoch: Epoch,
     pub(super) slots_per_epoch: std::num::NonZeroU64,
 }
@@ -136,8 +139,10 @@ fn first_format(name: &str) -> Option<u64> {
     }
 }
 
-/// Returns the oldest backup format version that allows all the files named in `paths`, so that as many releases as possible can restore
-/// the backup.
+/// Returns the oldest backup format version that can hold all the files in `paths`.
+///
+/// Each kind of file was added to backups in some format version, and the result is the highest of those versions. Using the oldest
+/// possible version lets as many releases as possible restore the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     let since = |path: &String| {
         if *path == named_file(KEYMANAGER_TOKEN) {

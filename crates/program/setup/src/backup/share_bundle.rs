@@ -23,12 +23,14 @@ const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
 
 const TOO_MANY_VALIDATORS_FOR_ONE_BUNDLE: &str = "the cluster has too many validators for a share bundle";
 
-/// The plaintext of a share bundle, the encrypted copy of a node's current key shares that the node needs after a restore from an older
-/// backup. The type does not implement `Debug`, because it holds key shares.
+/// The decrypted contents of a share bundle. A share bundle is an encrypted copy of a node's key shares, from which the node can recover
+/// them after a restore from an older backup.
+///
+/// This type does not implement `Debug`, because it holds key shares.
 pub struct Content {
     /// The node's key shares, one per validator, in the order in which the cluster lock lists the validators.
     pub shares: NodeShares,
-    /// The network addresses of the lock's nodes, by their public keys.
+    /// The network addresses of the cluster's nodes. Each map key is a node's public identity key, in hex with a `0x` prefix.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
 
@@ -66,8 +68,10 @@ impl Content {
     }
 }
 
-/// The state of a node that was restored from a backup whose key shares may have been replaced since. It is used to check and decrypt a
-/// share bundle, an encrypted copy of the node's current key shares.
+/// What a restored node needs to check and decrypt a share bundle, mainly the cluster lock and the decryption key from its backup.
+///
+/// The cluster may have replaced the node's key shares since the backup was made. A share bundle is an encrypted copy of those newer
+/// shares.
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
@@ -152,10 +156,12 @@ impl Recovering<'_> {
     /// Returns the slashing protection history to import before the restored node switches to the cluster lock `new_lock`. `bundle` is the
     /// encrypted copy of the node's key shares for `new_lock`.
     ///
-    /// - If `bundle` has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
-    /// - Otherwise, the history only states that the validators added by `new_lock` have never signed.
+    /// - If the shares were replaced since the backup, and `bundle` states the old shares' last epoch, the history forbids signing up to
+    ///   and including that epoch. This applies to every validator in `new_lock`.
+    /// - Otherwise, as when `new_lock` merely adds validators, the history only states that the added validators have never signed.
     ///
-    /// It omits what the node signed between the backup and the restore. The node requests that from its peers before it signs again.
+    /// The history does not cover what the node signed between the backup and the restore. The node asks its peers about those signatures
+    /// before it signs again.
     pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);

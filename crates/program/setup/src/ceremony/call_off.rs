@@ -44,8 +44,11 @@ pub(super) fn give_up(host: &Host, stage: Stage, why: &str) -> String {
     why
 }
 
-/// Makes one attempt to notify the `waiting` operators that cluster setup was aborted. Returns the operators whose nodes acknowledged this
-/// by sending their own abort message.
+/// Makes one attempt to tell the `waiting` operators that the setup of the cluster was aborted. Their nodes are waiting for the key
+/// ceremony to start.
+///
+/// A node that learns of the abort responds by aborting too. Returns the operators whose nodes sent such an abort message before the
+/// attempt ended.
 pub(crate) async fn call_off(
     config: Config,
     why: &str,

@@ -164,7 +164,10 @@ impl CeremonyLoop {
         }
     }
 
-    /// Returns the current stage and the missing peers. Right after a stage change every peer is briefly missing, so none are listed.
+    /// Returns the key ceremony's current stage and the operators that this node is waiting for, to show to the user.
+    ///
+    /// A stage begins with the node waiting for everyone, which is not worth showing. So the list of operators is empty if the user has not
+    /// been shown this stage yet. In `Stage::Gathering`, where the operators connect, the list is filled in from the start.
     fn progress(&self, ceremony: &JournaledCeremony) -> Progress {
         let waiting = ceremony.waiting();
         let is_new = !matches!(&self.shown, Some(Progress::Waiting { stage, .. }) if *stage == waiting.stage);
@@ -201,10 +204,10 @@ impl CeremonyLoop {
     }
 }
 
-/// In the key ceremony's last stage, returns the peers that this node has not yet seen leave. In any other stage, returns an empty list.
+/// Returns the peers that may still need this node in the key ceremony's last stage. In any other stage, the list is empty.
 ///
-/// In the last stage this node has finished, but stays connected because these peers may not have received its final message yet. A peer
-/// that left while this node was down stays on the list forever, so the caller needs a timeout.
+/// A finished node stays online in case a peer lacks its final message. A peer shows that it is done by disconnecting. If this node
+/// restarts, it can miss that disconnect and list the peer forever, so the caller needs a timeout.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

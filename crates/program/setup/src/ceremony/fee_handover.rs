@@ -26,8 +26,10 @@ pub struct FeeFiles {
     pub data: DataDirectory,
 }
 
-/// Collects the builder registrations that have changed fee recipients or gas limits, so that they still apply with the cluster lock that a
-/// key ceremony produces. Does nothing for a new cluster.
+/// Carries updated fee recipients and gas limits over to the cluster lock that a key ceremony produces. Does nothing for a new cluster.
+///
+/// Operators update these settings by signing builder registrations that override those in the cluster lock. The new lock repeats the old
+/// lock's registrations. So without the overrides, the original values would apply again.
 pub(super) struct FeeHandover {
     running: Option<(Lock, FeeFiles)>,
     /// The valid builder registrations in this node's `--overrides-file` when the key ceremony started. They hold the fee recipient and gas
@@ -107,10 +109,15 @@ impl FeeHandover {
         self.doubts.lock().iter().map(warning).collect()
     }
 
-    /// Returns the two files that carry fee recipient changes over to the new cluster lock's directory. One has the builder registrations
-    /// that make the changes, and the other has the earlier fee recipients. Returns no files if nothing overrides the lock's registrations.
+    /// Returns two files for the new cluster lock's directory, so that updated fee recipients still apply there:
     ///
-    /// Merges the peers' registrations, `of_peers`, with those in this node's `--overrides-file`. That file is reread, because it may have
+    /// - The builder registrations that override those in the lock.
+    /// - The previous fee recipients, which the node accepts for a grace period after an update. Without this file, the grace period would
+    ///   begin again.
+    ///
+    /// Returns no files if there are no overrides.
+    ///
+    /// The overrides come from the peers (`of_peers`) and from this node's `--overrides-file`. That file is reread, because it may have
     /// changed during the key ceremony. A corrupt file is only a warning here, because it must not prevent storing the new key shares.
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };

@@ -10,10 +10,9 @@ use tokio::sync::mpsc;
 
 use super::call_off::used_twice;
 
-/// Capacity of the queue that passes the peer IDs of rejected P2P connections to `UsedInvitations`. That type checks whether an ID comes
-/// from an invitation to this cluster that an operator has already used.
+/// The capacity of the queue of peer IDs whose connections were rejected. `UsedInvitations` reads the queue to detect a leaked invitation.
 ///
-/// If the queue is full, the ID is dropped. That is harmless, because the peer is reported again when it reconnects.
+/// If the queue is full, an ID is dropped. That is harmless, because the ID is queued again when that peer next connects.
 const REFUSED: usize = 16;
 
 /// Watches for connections that use the key from an invitation to this cluster after the invited operator has joined. That operator's node
@@ -36,8 +35,9 @@ impl UsedInvitations {
         UsedInvitations { operators, refused }
     }
 
-    /// Waits until someone connects with an already used invitation to join this cluster. Returns an error message that names the operator
-    /// for whom the invitation was issued.
+    /// Waits until someone connects with an invitation that an operator has already used, which means that the invitation has leaked.
+    ///
+    /// Returns the reason for aborting the cluster's setup, as a message for the operators. The message says whose invitation it was.
     pub(super) async fn used_again(&mut self) -> String {
         while let Some(refused) = self.refused.recv().await {
             if let Some(operator) = self.operators.get(&refused) {

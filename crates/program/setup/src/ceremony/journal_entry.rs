@@ -19,8 +19,8 @@ pub(super) enum JournalEntry {
     Restarted,
     Reached(PeerIndex, u64),
     Frame(IncomingMessage),
-    /// The peer has sent more bytes than a ceremony needs. This entry is journaled instead of the peer's message, and the ceremony treats
-    /// it as an unreadable message.
+    /// The peer's messages have exceeded the total number of bytes that one peer may send in a key ceremony. This entry is journaled in
+    /// place of a message beyond that limit. The ceremony reacts as if the peer had sent an unreadable message.
     Excess(PeerIndex),
     GaveUp(PeerIndex, String),
     SignedUpTo(Epoch),

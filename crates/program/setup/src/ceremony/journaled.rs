@@ -152,10 +152,11 @@ impl JournaledCeremony {
         self.ceremony.has_signed()
     }
 
-    /// Whether the journal, from which a restarted node resumes the key ceremony, can be deleted.
+    /// Whether the journal may be deleted, once this node's key ceremony has succeeded or failed. A restarted node needs the journal to
+    /// resume the ceremony.
     ///
-    /// False only from when this node signs the new cluster lock until the ceremony reaches its last stage. In that period, another
-    /// operator may already have finished, and depends on this node finishing too.
+    /// Before this node signs the new cluster lock, no operator can finish, so the journal may be deleted. After it has signed, another
+    /// operator may finish and depend on this node finishing too. The journal must then be kept until the ceremony reaches its last stage.
     pub(super) fn can_delete_journal(&self) -> bool {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }

@@ -32,11 +32,11 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether the operators need advance notice before the old key shares stop signing. Set for a key ceremony that runs inside a running
-    /// node.
+    /// Whether to abort the key ceremony if it is so slow that the old key shares would expire too soon. True for a ceremony inside a
+    /// running node.
     ///
-    /// If set, the ceremony aborts rather than make the old shares expire within [`SPARE_EPOCHS`] epochs. Operators need that time to move
-    /// the new keystores to their signers, or to cancel the expiry.
+    /// The check happens just before the agreed expiry is written to the slashing protection database. The expiry must be more than
+    /// [`SPARE_EPOCHS`] away. The operators need that time to move the new keystores to their signers, or to abandon the change.
     needs_notice: bool,
     /// The running tasks that store the key ceremony's result or send commands to the slashing protection database. A task may return its
     /// outcome as a journal entry, which becomes the ceremony's next input.

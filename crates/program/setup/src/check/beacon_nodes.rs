@@ -64,8 +64,8 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
 
 /// Gives each beacon node endpoint the display name that the running node uses for it.
 ///
-/// A name omits the URL's path, which may be secret. Two endpoints that differ only in their path therefore get distinct names only if they
-/// are named together. That is why this needs `all`, the configuration with every endpoint.
+/// A name omits the URL's path, which may be secret. If two endpoints then have the same name, the later one gets a suffix with its
+/// position, such as `#2`. So a name depends on the other endpoints, and `all` must list every endpoint.
 fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     let Ok(client) = Client::new(all, &mut Registry::default()) else { return };
     for (endpoint, name) in endpoints.iter_mut().zip(client.endpoints()) {
@@ -73,8 +73,10 @@ fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     }
 }
 
-/// Returns the first spec with an up-to-date Gloas schedule, or else the first spec. This way, an outdated first beacon node does not
-/// prevent the Gloas checks for the rest of the setup.
+/// Chooses which beacon node's chain spec the other checks use: the first with an up-to-date Gloas schedule, or else the first spec. With a
+/// spec that lacks Gloas, the Gloas checks of all other components would be skipped.
+///
+/// A schedule is outdated if it omits Gloas, or starts Gloas before the announced date that is built into this release.
 fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
     let specs: Vec<&Spec> =
         endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec).collect();

@@ -14,10 +14,13 @@ use store::{DataDirectory, ledger_setup, names};
 
 use super::Config;
 
-/// Probes the validators' status and the beacon nodes' liveness API. `clients` has one API client per beacon node.
+/// Runs two checks on the cluster's validators, each only if it applies. If neither applies, returns an empty result.
 ///
-/// If the Phalanx node is stopped, this counts the active validators, to warn that it is missing their duties. `has_responded` is true if
-/// the node responded at its monitoring address, and so is not stopped.
+/// - If the Phalanx node is stopped, counts the active validators, so that the operator can be warned about missed duties.
+/// - If the node has a doppelganger check ahead, tests whether each beacon node serves the liveness API that the check needs.
+///
+/// `clients` has one API client per beacon node. `has_responded` is true if the Phalanx node responded at its monitoring address, and so is
+/// not stopped.
 pub(super) async fn probe(
     config: &Config,
     lock: &Lock,

@@ -33,7 +33,9 @@ pub struct BeaconNodes {
 }
 
 impl BeaconNodes {
-    /// Asks each configured beacon node for its genesis and sync status, and the first one for this machine's public IP address.
+    /// Asks each configured beacon node for its genesis and sync status.
+    ///
+    /// Also guesses this machine's public IP address, by taking the address in the first beacon node's ENR.
     ///
     /// # Errors
     /// An address or a header is invalid.

@@ -24,21 +24,21 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// index, the expiry, the secret and the hash of the cluster parameters.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// Prefix lengths for detecting that a pasted text also contains another operator's invitation. Both are counted after the `PHALANX1`
-/// prefix.
+/// How many characters after the `PHALANX1` prefix are the same in all invitations from one node. They encode most of that node's public
+/// key. The next characters, up to `DISTINCT_LETTERS`, include the invited operator's index.
 ///
-/// - Two invitations come from the same node if their first `COMMON_LETTERS` characters match.
-/// - They are for different operators if their first `DISTINCT_LETTERS` characters do not.
+/// A pasted chat message may hold several operators' invitations, and using the wrong one would abort the setup for everyone. The parser
+/// rejects such a text. Comparing these two prefixes lets it notice a second invitation even if that one is cut short.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 
 /// Maximum number of addresses, and of relays, in an invitation.
 const MAX_PLACES: usize = 8;
 
-/// The value of an invitation's operator index that means "join a running cluster".
+/// The operator index, 0, that marks an invitation to a running cluster.
 ///
-/// In an invitation to a new cluster, the index is the invited operator's position. That is never 0, because operator 0 sends the
-/// invitations. So older releases, which only support new clusters, reject this value as invalid.
+/// An invitation to a new cluster never has index 0, because operator 0 sends the invitations. Older releases, which only support new
+/// clusters, therefore reject index 0. So they cannot mistake one kind of invitation for the other.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
 /// The random secret in an invitation.
@@ -52,8 +52,8 @@ pub(super) type Secret = [u8; 16];
 pub struct Invitation {
     /// The public key of the node that issued the invitation. For a new cluster, that is the node that creates it.
     pub creator: NodePublicKey,
-    /// The invited operator's index in the new cluster's operator list. An invitation to a running cluster has the marker
-    /// `OF_RUNNING_CLUSTER` instead.
+    /// The invited operator's index in the operator list, if the cluster is still being created. If the cluster is already running, this
+    /// field holds the sentinel `OF_RUNNING_CLUSTER`.
     pub operator: PeerIndex,
     /// When the invitation expires, in Unix seconds.
     pub expires: u32,
@@ -173,8 +173,8 @@ impl Invitation {
         }
     }
 
-    /// Returns the temporary P2P key derived from this invitation. The invited node uses it to connect to the inviting node until the
-    /// operators have agreed on the cluster definition, which proves that it has the invitation.
+    /// Returns the temporary P2P key derived from this invitation. By connecting with this key, the invited node proves that it has the
+    /// invitation. The node uses the key until the operators have agreed on the cluster definition.
     pub fn key(&self) -> NodeKey {
         key(&self.creator, self.operator, &self.secret)
     }

@@ -161,8 +161,8 @@ impl Invitee {
         self.saved.is_accepted
     }
 
-    /// Returns true if this node has joined the setup of a new cluster and has not rejected its configuration. The other operators then
-    /// need it in order to finish the setup.
+    /// Returns true if this node has joined a new cluster's setup and has not rejected the cluster configuration. The other operators then
+    /// cannot finish the setup without this node.
     pub fn is_member(&self) -> bool {
         self.saved.params.is_some() && self.saved.rejection.is_none()
     }
@@ -289,7 +289,8 @@ impl Invitee {
     }
 }
 
-/// An invitee's in-memory state while it polls the creator, until its operator confirms.
+/// The in-memory state of an invited node while it polls the node that is creating the cluster. It lasts until the invited operator
+/// confirms the cluster configuration.
 struct Joining<'a> {
     invitee: &'a mut Invitee,
     /// This node's ENR, nickname and current addresses, as sent to the cluster's creator.
@@ -320,8 +321,8 @@ enum End {
     /// The creator's node sent cluster parameters or a node list that differ from the invitation or from its earlier responses. This aborts
     /// setup for everyone.
     Differs(String),
-    /// This node failed to join the new cluster. Unlike the other variants, this is not reported to the cluster's creator: either the
-    /// failure concerns only this node, or the other operators already know of it.
+    /// This node stops with an error, and does not notify the cluster's creator. Either the problem is local, such as a failed disk write,
+    /// or the others already know of it, such as a setup that the creator has aborted.
     Failed(Error),
 }
 
@@ -436,8 +437,9 @@ impl Joining<'_> {
         self.invitee.forget().err().unwrap_or_else(|| failed(why))
     }
 
-    /// Fails if the deadline for joining the cluster and confirming its configuration has passed. This failure does not undo an earlier
-    /// join, so the operator can resume by running the command again.
+    /// Fails if the deadline for joining the cluster and confirming its configuration has passed.
+    ///
+    /// A node that has already joined keeps its place. Its operator can run `phalanx up` again, which sets a new deadline.
     fn require_time_left(&self) -> Result<(), Error> {
         if unix_now() < self.until + GRACE {
             return Ok(());

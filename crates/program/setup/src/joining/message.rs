@@ -55,8 +55,8 @@ pub(super) struct Request {
     pub(super) knows_params: bool,
     /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
-    /// Whether the invited node declines to join because the node that is creating the cluster sent inconsistent responses: the cluster
-    /// parameters or the list of nodes changed between them.
+    /// True if the invited node refuses to join because of what the cluster's creator sent. The cluster parameters or the node list were
+    /// invalid, or contradicted the invitation or an earlier response.
     #[serde(default)]
     pub(super) differs: bool,
 }

@@ -172,8 +172,8 @@ impl ClusterParams {
     }
 }
 
-/// The number of five-digit groups in the verification code that operators compare during setup. The code comes from an scrypt hash of the
-/// cluster definition's hash, and each group uses `BYTES` bytes of that output.
+/// The number of five-digit groups in the verification code, which operators compare during setup to check that they have the same cluster
+/// definition.
 const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;

@@ -97,7 +97,8 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
     ))
 }
 
-/// Returns the advice for a router that is itself behind a NAT. `symptom` describes how the router revealed that.
+/// Returns a message that tells the operator how to create a cluster if their router is itself behind a NAT. `symptom` completes the
+/// sentence "Your router …", for example with "reports no public IP address".
 fn behind_provider(symptom: &str, port: u16) -> String {
     format!(
         "Your router {symptom}, so you are behind your ISP's NAT (CGNAT) or a second router. Port forwarding does not work behind \
@@ -206,9 +207,10 @@ fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
     once
 }
 
-/// Returns true if the interface only leads to this machine's containers or virtual machines. Other machines use the same address on their
-/// own bridges, so a peer that dialled it would reach its own machine. A bridge that an operator named, such as `br0` or `br-lan`, may be
-/// the real uplink.
+/// Returns true if `name` looks like a bridge for this machine's containers or virtual machines, such as `docker0`. Peers cannot use such a
+/// bridge's IP address, which may even lead to a bridge on their own machine.
+///
+/// Returns false for a manually named bridge such as `br0` or `br-lan`, which may be the real uplink.
 fn is_local_bridge(name: &str) -> bool {
     let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
     ["docker", "podman", "cni", "flannel", "virbr", "lxcbr", "lxdbr", "incusbr"]

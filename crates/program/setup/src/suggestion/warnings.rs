@@ -128,8 +128,11 @@ pub fn blocked_exits<'a>(
     exits.iter().filter_map(warning).collect()
 }
 
-/// A warning for an operator who is asked to approve voluntary exits: the approval also signs those that the chain does not accept yet.
-/// Shown after the warnings from [`blocked_exits`].
+/// A warning for an operator who is asked to approve voluntary exits, some of which the chain would reject for now. For example, a
+/// validator may not have been active long enough.
+///
+/// Approving makes the node sign all the exits, including the blocked ones. This text follows the warnings from [`blocked_exits`], which
+/// list the blocked exits.
 pub const BLOCKED_EXITS_ARE_SIGNED: &str = "your approval also signs these exits, and the nodes will publish each one as soon as the chain accepts it";
 
 /// Finds the first registration in `messages` that cannot take effect: it differs from the validator's current registration, but its
@@ -154,13 +157,13 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
 }
 
 /// Returns a warning if a suggested builder registration in `messages` changes the gas limit and also reverts the fee recipient to an
-/// earlier one. The author may have meant to change only the gas limit.
+/// earlier one. A registration contains both values, so an author with outdated data can revert the recipient by accident.
 ///
-/// The current fee recipient is taken from `paid_instead` if the validator is listed there, and otherwise from its registration in
-/// `present`. Earlier ones come from `lock` and from `paid`, the node's record of recently used addresses.
+/// - `present` has the current registrations.
+/// - `paid_instead` has the fee recipients that the running node actually uses, where they differ from `present`.
+/// - `paid` has the recently used fee recipients, and `lock` has the original ones.
 ///
-/// A suggested change can be labelled as affecting only the gas limit. The check ignores that label, because it is unsigned and earlier
-/// releases omit it.
+/// The check does not rely on a suggestion's "gas limit only" label, because the label is unsigned and earlier releases omit it.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

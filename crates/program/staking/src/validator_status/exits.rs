@@ -22,7 +22,10 @@ struct Queue {
 }
 
 impl Queue {
-    /// Reconstructs the tail of the exit queue. Partial withdrawals share the queue with exits, while consolidations have their own.
+    /// Computes the exit queue's last epoch, and the churn that is left in that epoch. Counts exits and partial withdrawals, but not
+    /// consolidations, which have their own queue.
+    ///
+    /// Returns `None` if `facts` lacks the number of active validators or the list of exiting ones.
     fn of(facts: &Facts) -> Option<Queue> {
         let per_epoch = facts.churn()?.exits;
         let is_source = |index| facts.consolidations.as_ref().is_some_and(|all| all.contains_key(index));

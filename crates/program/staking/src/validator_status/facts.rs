@@ -34,8 +34,8 @@ pub struct Facts {
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
-    /// The total Gwei in the deposit queue for each validator in `self.validators`. That can include validators outside this cluster, such
-    /// as the source of a consolidation, which `self.deposits` omits. `None` until the queue has been read.
+    /// The total Gwei in the deposit queue for each validator in `self.validators`, or `None` until the queue has been read. The map can
+    /// include validators outside this cluster, such as the source of a consolidation.
     pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
     /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
@@ -56,7 +56,8 @@ pub(super) struct Paid {
     /// The withdrawal credentials from the validator's first valid queued deposit. `None` if the validator is already on chain, or has no
     /// such deposit.
     pub(super) credentials: Option<Hash32>,
-    /// The validator's queued deposits, each as its amount in Gwei and the first epoch in which the balance is expected to include it.
+    /// The validator's deposits that were still queued when the queue was read, as `(gwei, epoch)`. The validator's balance is expected to
+    /// include each deposit from its `epoch` on.
     pub(super) amounts: Vec<(u64, Epoch)>,
 }
 
@@ -104,8 +105,11 @@ impl Facts {
         self.shown_time(self.rules.time(epoch))
     }
 
-    /// Estimates the churn limits. No API route reports the total active stake, so each validator counts as 32 ETH, which errs towards
-    /// longer waits.
+    /// Estimates the churn limits, which cap how much stake can enter or exit per epoch. Returns `None` if the number of active validators
+    /// is unknown.
+    ///
+    /// The limits grow with the total active stake, which no API route reports. So this assumes 32 ETH per validator. Validators can hold
+    /// more, so the limits tend to come out too low, and the estimated queue waits too long.
     pub(super) fn churn(&self) -> Option<Churn> {
         Some(self.rules.churn(self.active?.saturating_mul(FULL_DEPOSIT), self.epoch()))
     }
@@ -118,7 +122,8 @@ impl Facts {
         Some((sum(own().map(|pending| pending.amount)), last))
     }
 
-    /// Returns the Gwei in a validator's pending partial withdrawals, and the Unix time from which all of them are payable.
+    /// Returns the sum of a validator's pending partial withdrawals in Gwei, and the Unix time at which the last of them becomes
+    /// withdrawable. Returns `None` if no such withdrawal is known.
     pub fn partial_withdrawal(&self, index: ValidatorIndex) -> Option<(u64, u64)> {
         self.withdrawing(index).map(|(gwei, epoch)| (gwei, self.rules.time(epoch)))
     }
@@ -208,7 +213,9 @@ impl Facts {
         None
     }
 
-    /// Simulates `process_pending_deposits` on the queue, assuming that the chain finalizes on time.
+    /// Estimates when each queued deposit for a validator in `lock` will be credited, and stores the result in `self.deposits`.
+    ///
+    /// The estimate simulates the spec's `process_pending_deposits` on the whole queue, and assumes that the chain finalizes on time.
     pub(super) fn take_deposits(&mut self, lock: &Lock, queue: &[PendingDeposit]) {
         let per_epoch = self.churn().map_or(u64::MAX, |churn| churn.deposits);
         let most = self.rules.number("MAX_PENDING_DEPOSITS_PER_EPOCH");
@@ -298,7 +305,10 @@ impl Facts {
         self.top_ups = Some(top_ups);
     }
 
-    /// Reads everything that an exit forecast needs.
+    /// Fetches the chain data needed to estimate when validators will exit and be paid out. This includes the exit queue, the sync
+    /// committees, and the pending withdrawals, consolidations and top-ups.
+    ///
+    /// If a request fails, its error is added to `problems`, and the other requests are still sent.
     pub async fn read_for_exits(&mut self, client: &Client) {
         self.read_pace(client).await;
         self.read_withdrawals(client).await;

@@ -44,8 +44,10 @@ impl ChainView {
 }
 
 impl Request {
-    /// Checks the request against each beacon node separately. The check must pass, and yield the same transactions, on every beacon node
-    /// that has a recent head. There must be at least one.
+    /// Checks that the beacon chain would process this request, and returns the transactions to send.
+    ///
+    /// Each beacon node is asked separately. At least one beacon node must have a recent head. All that have one must pass the check and
+    /// yield the same transactions.
     ///
     /// A beacon node that is unreachable or behind normally just adds a warning. For a top-up or consolidation it is an error: wrong data
     /// about the receiving validator would lose the funds, and the missing beacon node may be the only honest one.

@@ -190,10 +190,14 @@ impl Request {
         Ok(Checked { chain_id: chain_id(lock, facts)?, transactions, notes })
     }
 
-    /// Checks the withdrawal address of `target`, the validator that receives funds, because the funds can only ever be withdrawn there.
+    /// Checks the withdrawal address of `target`, the validator that receives a top-up or consolidation. The funds can only ever be
+    /// withdrawn to that address. `sources` are the validators to consolidate, and are empty for a top-up.
     ///
-    /// The address must match `--stake-goes-to` if that is given. Otherwise it must match the address in the cluster lock, and that of all
-    /// `sources`, the validators that are consolidated into `target`.
+    /// The address must equal `--stake-goes-to` if that flag is given. Otherwise the address must match the cluster lock and every source's
+    /// withdrawal address.
+    ///
+    /// If the address is a Lido vault, the sender would never get the ETH back. So even with the flag, only stake that already withdraws to
+    /// that vault may move to `target`.
     fn require_owner(&self, lock: &Lock, target: &Owned<'_>, sources: &[Owned<'_>]) -> Result<(), String> {
         if let Err(burned) = burn::check(lock.definition.fork_version, [(Money::Stake, target.address)]) {
             return target.refuse(format!("must not receive funds: {}", burned.0));

@@ -56,11 +56,11 @@ pub fn summaries(
 
 /// Returns the validator's pending deposits, each as its amount in Gwei and the epoch in which it should be processed.
 ///
-/// `facts` has the deposit queue as it was last read. Some deposits may have been processed since, so those that the validator's balance
-/// growth covers are left out.
+/// The chain may have processed some deposits since `facts` last read the queue. So any rise in the validator's balance since that read is
+/// put down to deposits. For example, if the balance has risen by 32 ETH and the first deposit is 32 ETH, that deposit is left out.
 ///
-/// Returns `None` if the queue has not been read, or if the balance has grown by more than all of the validator's deposits in it, which
-/// shows that the data is outdated.
+/// Returns `None` if the queue has not been read. Also returns `None` if the balance has risen by more than the sum of the deposits,
+/// because the data is then outdated.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);

@@ -10,8 +10,8 @@ use super::rules::sum;
 /// Explains what happens to a queued deposit if its validator exits, or is the source of a consolidation.
 pub(super) const PAID_BACK: &str = "It will earn nothing: the chain holds it until the validator has exited, then pays it to the withdrawal address.";
 
-/// The last sentence of the warning that a validator still has a deposit in the chain's queue. "It" is that deposit. Used if the validator
-/// is neither exiting nor being consolidated into another.
+/// Explains a queued deposit to the user, if its validator is neither exiting nor being consolidated into another. The text follows a
+/// warning such as "32 ETH for validator 7 is still in the deposit queue."
 pub(super) const ADDED_LATER: &str = "It is not included in the balance yet.";
 
 /// Returns a warning about the queued deposits for these validators, if any. `fate` explains what will happen to the deposits.

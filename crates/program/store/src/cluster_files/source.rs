@@ -47,7 +47,8 @@ pub fn read_definition(path: &Path) -> Result<Definition, Error> {
     definition_of(parse(&read(path, DEFINITION)?, path)?, path)
 }
 
-/// Reads a definition or a lock, like [`load_definition`].
+/// Reads a cluster definition or a cluster lock, but does not verify it. `source` is a file path or an `http(s)` address. An address is
+/// fetched once, with limits of 10 s and 16 MiB.
 ///
 /// # Errors
 /// The source cannot be read or fetched, or is neither a definition nor a lock.

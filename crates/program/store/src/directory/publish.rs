@@ -248,8 +248,8 @@ impl Draft {
 
 /// Empties `draft`, a staging directory that a killed process has left behind.
 ///
-/// The empty directory is kept as a sign to later runs that the target directory is incomplete. The killed process may have moved only some
-/// of the files there.
+/// The killed process may have moved only some of the files from `draft` to their destination directory. A later run recognises such an
+/// incomplete destination by the presence of `draft`. So `draft` itself is not deleted.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

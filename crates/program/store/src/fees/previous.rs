@@ -51,8 +51,9 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
 /// Returns each validator's current and previous fee recipients, to store in the node's new data directory after a cluster change. The
 /// current ones come from `in_effect`, and the previous ones from the old directory's file at `path`.
 ///
-/// After a fee recipient changes, the node still accepts blocks that pay the old address for two epochs. Without this history, an old
-/// change would look new, and the node would accept the address in the cluster lock for another two epochs.
+/// A node accepts blocks that pay a replaced recipient for two more epochs. Suppose the cluster lock has address A, but the operators
+/// switched to B long ago. Without a record that B is already in use, the node would think that the switch had just happened, and would
+/// accept A again.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

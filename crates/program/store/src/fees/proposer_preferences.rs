@@ -38,8 +38,10 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// Each validator's gas limit, according to its builder registration in the cluster lock.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The gas limit that the cluster lock's builder registrations got by default, or `None` if the operators chose one. The network's gas
-    /// limit schedule overrides a registered limit that equals this value or `DEFAULT_GAS_LIMIT`.
+    /// The gas limit that the software filled in when it created the cluster lock, or `None` if the operators specified a limit.
+    ///
+    /// If a builder registration has this limit or `DEFAULT_GAS_LIMIT`, the operators are assumed to have no preference. The validator then
+    /// follows the network's gas limit schedule.
     lock_default_gas_limit: Option<u64>,
 }
 
@@ -49,7 +51,10 @@ struct Shared {
 pub struct GasLimits {
     /// The gas limit in the validator's registration.
     pub registered: u64,
-    /// The gas limit to request. In order of priority, this is the operators' choice, the network's scheduled limit, or `registered`.
+    /// The gas limit to put into the validator's proposer preferences.
+    ///
+    /// This equals `self.registered`, unless that is merely a software default such as `DEFAULT_GAS_LIMIT`. A default gives way to the
+    /// limit that the chain configuration schedules, if one is known.
     pub wanted: u64,
 }
 
@@ -95,11 +100,13 @@ impl PreferenceStore {
         self.0.schedule.lock()
     }
 
-    /// Returns the gas limit in a validator's builder registration, and the limit to request for its blocks.
+    /// Returns a validator's registered gas limit, and the limit to request for its blocks.
     ///
-    /// The registered limit is `changed` if the operators have set a new one, and otherwise comes from the cluster lock. Blocks normally
-    /// use the registered limit too. But a limit that equals a default value is assumed not to be the operators' choice, so the network's
-    /// `scheduled` limit replaces it, if there is one.
+    /// The registered limit is `changed`, the operators' latest setting, or else the limit in the cluster lock.
+    ///
+    /// The limit to request is the same, unless the registered limit equals a software default: `DEFAULT_GAS_LIMIT`, or the default at the
+    /// lock's creation. Then `scheduled`, the network's limit, is requested if known. This applies even if the default value came from
+    /// `changed`.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         let is_default = fees::follows_schedule(registered, self.0.lock_default_gas_limit);

@@ -21,8 +21,8 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// Builder registrations that are ready to use. Either their signatures have been verified, or the node has chosen to skip the
-/// verification.
+/// Builder registrations that need no further signature check. Their signatures have been verified, unless the operator has turned
+/// verification off. The variants differ only in where the registrations are stored.
 #[derive(Clone)]
 enum VerifiedRegistrations {
     /// The registrations are read from the cluster lock on demand, which avoids a second copy in memory.

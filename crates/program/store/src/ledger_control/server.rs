@@ -84,8 +84,10 @@ fn listen(path: &Path) -> io::Result<UnixListener> {
     socket.listen(BACKLOG)
 }
 
-/// Serves one request on a control socket connection. The request either reads signing histories from the slashing protection database, or
-/// is a key ceremony's command about the expiry of the node's key shares.
+/// Serves one request on a control socket connection.
+///
+/// The request either reads signing histories from the slashing protection database, or is a command from a key ceremony. Such a command
+/// can check, set or clear the last epoch in which the node's key shares may sign.
 async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
@@ -131,11 +133,11 @@ fn refuse_other_cluster(lock_hash: Root) -> Reply {
     ))
 }
 
-/// Executes and logs a command that reads, sets or clears the key shares' expiry (the last epoch in which they may sign) in the slashing
-/// protection database.
+/// Executes and logs a command about the key shares' expiry, which is the last epoch in which they may sign. A command can check, set or
+/// clear the expiry in the slashing protection database.
 ///
-/// While this node runs a key ceremony, another process, such as a CLI command, may only check whether an expiry is set. All its other
-/// commands are rejected.
+/// While this node runs a key ceremony, other processes, such as the CLI, may only check whether an expiry is set. Anything else from them
+/// is rejected.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -152,11 +154,11 @@ async fn execute_command(
     reply
 }
 
-/// Rejects another process's `command` to the slashing DB while this node is running its own key ceremony. Returns `None` if the command
-/// may proceed. The read-only `Command::Unchanged` always may.
+/// Returns a rejection for another process's `command` if this node is running its own key ceremony. Returns `None` if the command may
+/// proceed. The read-only `Command::Unchanged` always may.
 ///
-/// A key ceremony stores in the slashing DB the last epoch in which the old key shares may sign. The DB does not record who stored it, so a
-/// second ceremony could remove that epoch or mistake it for its own.
+/// A key ceremony uses these commands to choose and store the last epoch in which the old key shares may sign. The slashing DB does not
+/// record which ceremony stored that epoch. So a second ceremony in another process could remove the epoch, or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     // `Command::Unchanged` only checks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {

@@ -65,13 +65,16 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 }
 
 /// Schedules a doppelganger check for the node's first start, because an imported signing history may come from a client that is still
-/// running. Call this before the import. Returns whether the marker file for the check was written.
+/// running. Call this before the import. Returns whether the check was scheduled.
 ///
-/// Does nothing in two cases:
+/// Does nothing if a node has already run in this directory.
 ///
-/// - A node has already run in this directory.
-/// - The node's key shares replace older shares of the same validators, which may still be signing. The check would mistake those for a
-///   doppelganger. This is assumed, for example, if `last_target`, the history's highest attestation target epoch, is after `now`.
+/// Also does nothing if the cluster seems to have just reshared its keys, because the check would mistake the old key shares for a
+/// doppelganger. A resharing writes a history that reaches ahead to the old shares' last epoch. So a resharing is assumed in either of
+/// these cases:
+///
+/// - `last_target`, the imported history's highest attestation target, is after `now`.
+/// - Another history that awaits import has a target of `now` or later. If `now` is unknown, any target counts.
 ///
 /// # Errors
 /// The directory or a signing history file cannot be read, or the marker cannot be written.
@@ -126,11 +129,11 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     directory::remove_durably(&data.path(names::KEYS_WATCHED))
 }
 
-/// Whether the history has attestations, and all of their target epochs are before `now`. Such a history is assumed to be an export from
-/// another client that may still be running, so the keys need a doppelganger check.
+/// Whether the EIP-3076 `history` has attestations, and all of their target epochs are before `now`. This is taken as a sign that the
+/// history was exported from another client, which may still be running, so a doppelganger check is needed.
 ///
-/// A history that reaches `now` or later probably comes from this cluster. For example, a resharing writes one with a future epoch, so that
-/// the new key shares cannot sign until the old ones have stopped.
+/// A history that reaches `now` or later is assumed to come from this cluster. For example, a resharing writes a history with a future
+/// epoch, to keep the new key shares from signing early.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }

@@ -1,14 +1,17 @@
-//! The archived keystores of previous locks. They are deleted once every operator has working, backed-up new shares
+//! The archived keystores of previous cluster locks. They are deleted once every operator has working, backed-up new shares
 //! (`reconfiguration::lifecycle::Retention`).
 //!
 //! Each previous lock has its own archive directory, whose name `ID` is derived from the lock's hash:
 //!
 //! ```text
 //!   former-locks/ID/
-//!     cluster-lock.json, slashing-ledger.sqlite    never deleted; this ledger refuses everything after the shares' last epoch
-//!     validator_keys/                              the keystores
-//!     last-epoch                                   the last epoch in which these keystores could sign
+//!     cluster-lock.json         never deleted
+//!     slashing-ledger.sqlite    the slashing DB for these keystores; never deleted
+//!     validator_keys/           the keystores
+//!     last-epoch                the last epoch in which these keystores could sign
 //! ```
+//!
+//! If someone runs a node from these files, the archived slashing DB refuses blocks and attestations after that last epoch.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -36,10 +39,10 @@ pub struct OldShares {
 }
 
 impl OldShares {
-    /// Lists the keystores that the node has archived, with one entry per cluster lock.
+    /// Lists the archived keystores that are candidates for deletion, with one entry per cluster lock.
     ///
-    /// The current lock, `present`, can have an archive too, for example after an interrupted switch to a new lock. That archive is skipped
-    /// because its key shares are still needed, unless this node has left the cluster.
+    /// `present` is the hash of the current lock, whose keystores may be in the archive too, for example after an interrupted switch to a
+    /// new lock. The node still needs those keystores, so they are listed only if it has left the cluster.
     ///
     /// # Errors
     ///

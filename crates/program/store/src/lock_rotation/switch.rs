@@ -37,8 +37,11 @@ struct Switching<'a> {
     /// The directory in which the previous lock is archived.
     archive: PathBuf,
     replacement_proofs: ReplacementProofs,
-    /// An index of the keystore directory that covers both the old and the new key shares. It is set when the new keystores are moved in,
-    /// and is `None` again once the old ones are archived.
+    /// The path and public key of each old or new keystore in the node's keystore directory. Keystores that are unreadable or do not state
+    /// their public key are omitted.
+    ///
+    /// The step that moves the new keystores into that directory sets this field. The step that archives the old keystores takes it, to
+    /// avoid reading the directory again.
     keystores: Option<KeystoreIndex>,
 }
 
@@ -141,10 +144,10 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives a pending cluster lock that the caller has found to be outdated, instead of switching to it.
+    /// Archives the pending cluster lock instead of switching to it. The caller must have established that the lock is obsolete.
     ///
-    /// Such a lock only added validators, and kept the existing key shares. Before this node could switch to it, the other nodes went on to
-    /// replace those shares in a resharing.
+    /// A pending lock that adds validators keeps the existing key shares. That lock becomes obsolete if the other nodes replace those
+    /// shares before this node has switched. The files are kept because they may hold the only copy of the added validators' shares.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;

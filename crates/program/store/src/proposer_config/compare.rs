@@ -55,8 +55,8 @@ impl TryFrom<serde_json::Value> for Number {
 /// One setting in which an existing `proposer-config.json` differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// Advice for the operator if the value in `proposer-config.json` is the intended one: how to change the cluster's or this node's
-    /// setting to match, such as which command to run. `None` if the file has no usable value.
+    /// How the operator can adopt the file's value for this setting, such as by running `phalanx suggest fee-recipient`. `None` if there is
+    /// no value to adopt, for example because the file's fee recipient is missing or zero.
     adopt: Option<String>,
 }
 
@@ -166,11 +166,12 @@ impl Settings {
         differences
     }
 
-    /// Returns two pieces of text for a warning that `proposer-config.json` differs from the cluster's settings:
+    /// Returns a description of the `affected` validators and a `--validators` argument, for a warning that `proposer-config.json` differs
+    /// from the cluster's settings. `affected` pairs each validator with its fee recipient or gas limit in that file.
     ///
-    /// - A phrase that names the `affected` validators, such as "all validators".
-    /// - A `--validators` flag for the command that the warning suggests. It is empty if all validators are affected and have the same
-    ///   value in the file. Otherwise it selects only the first, because the others may need different commands.
+    /// The argument is for a `phalanx suggest fee-recipient` command that adopts the first validator's value. If all validators are
+    /// affected and have the same value, the result is "all validators" and an empty string. Otherwise the argument selects only the first
+    /// validator.
     fn scope<T: PartialEq>(&self, affected: &[(&ValidatorSettings, T)]) -> (String, String) {
         let (first, value) = &affected[0];
         if affected.len() == self.validators.len() && affected.iter().all(|(_, other)| other == value) {

@@ -23,7 +23,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(120);
 /// How many times a message is retried after a rejection that may be transient. A proxy may reject requests while the service behind it
 /// restarts.
 const RETRIES_AFTER_REJECTION: u32 = 5;
-/// The longest retry delay that a receiver can request, in seconds. It is one day because ntfy.sh has a daily limit.
+/// The cap, in seconds, on a retry delay that a notification service requests, for example with `Retry-After`. A longer delay is shortened
+/// to this value. The cap is one day because ntfy.sh has a daily limit.
 const LONGEST_DEMANDED_S: f64 = 86_400.0;
 /// The maximum number of bytes read from a receiver's response.
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
@@ -33,7 +34,7 @@ const MAX_RESPONSE_BYTES: usize = 16 << 10;
 pub(super) struct Failure {
     /// The cause and how to fix it. Contains no part of the secret URL, and no text from the response, which may echo the URL.
     pub(super) why: String,
-    /// The minimum delay before the next attempt. `None` if the same request would fail again.
+    /// The minimum delay before the next attempt. `None` means do not retry, because the same request would fail again.
     retry_after: Option<Duration>,
     /// Whether the service rejected the request in a way that suggests a wrong URL or wrong credentials. If so, only a few attempts are
     /// made.
@@ -61,10 +62,11 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    /// Returns true if the latest attempt to deliver an alert to this receiver failed less than an hour ago.
+    /// Returns true if the latest attempt to deliver an alert to this receiver failed less than an hour ago. The node's status then reports
+    /// the failure.
     ///
-    /// A message that the receiver keeps rejecting is dropped. Without the time limit, that failure would be reported until the next alert
-    /// is delivered.
+    /// If the receiver keeps rejecting a message, the node drops the message and stops retrying. No attempt can then clear the failure
+    /// until the next alert. Without the one-hour limit, the status would show the failure for all that time.
     pub(super) fn has_failed_lately(&self) -> bool {
         self.failed_at.lock().is_some_and(|time| time.elapsed() < Duration::from_secs(3_600))
     }
@@ -170,7 +172,9 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
     Failure { why: format!("HTTP {status}: {help}"), retry_after, is_rejection }
 }
 
-/// Returns help text for a specific error in the response body, for cases where the status code alone would lead to wrong advice.
+/// Returns help text if `body` is a Telegram or Discord error response with a known cause, such as a user who has blocked the bot.
+///
+/// The text replaces the generic help for the HTTP status code, which would mislead in these cases.
 fn named_cause(service: Service, body: &Value) -> Option<String> {
     if let (Service::Telegram, Some(id)) = (service, body["parameters"]["migrate_to_chat_id"].as_i64()) {
         return Some(format!("the group is now a supergroup, so use chat_id={id}"));

@@ -42,8 +42,10 @@ impl DryRun {
         *self = DryRun { scheduler, alarms: std::mem::take(&mut self.alarms), ..DryRun::new(now) };
     }
 
-    /// Runs the alerting logic second by second up to the time `facts.now`, and records the alerts that it would send. `facts` is a
-    /// snapshot of the node's state, and is assumed to have held since the previous call.
+    /// Advances the simulated clock to `facts.now`, running the alerting logic once for each second. The alerts that the node would send
+    /// are recorded in `self.alarms` and `self.ended`.
+    ///
+    /// The clock starts at the time given to `new` or `restart`. The node's state is assumed to equal `facts` for the whole interval.
     pub fn run_until(&mut self, facts: Facts, earnings: &Latest, spec: &Spec) {
         let end = facts.now;
         let slots_since = |time: u64| end.saturating_sub(time) * 1_000 / spec.slot_duration_ms;

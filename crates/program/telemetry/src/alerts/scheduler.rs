@@ -29,7 +29,7 @@ const RELAPSE_S: u64 = 3_600;
 /// How many seconds a message is delayed, so that alerts with the same cause are sent together.
 const GATHER_S: u64 = 3;
 
-/// Events older than this many seconds are not reported.
+/// The maximum age in seconds of a one-off event for which an alert is still sent to the operator.
 const STALE_S: u64 = 3_600;
 
 /// The number of alert messages that the rate limiter allows in a burst. One-off events and minor problems may use only part of it
@@ -38,8 +38,9 @@ const BURST: u64 = 20;
 const MINOR_PROBLEM_BURST: u64 = 15;
 const EVENT_BURST: u64 = 8;
 
-/// The rate limiter allows one more message after this many seconds, or 180 a day. With the `BURST` of 20, that is at most 200 a day.
-/// ntfy.sh allows 250.
+/// The interval, in seconds, at which the rate limiter gains a token for one more alert message.
+///
+/// That makes 180 messages a day, or at most 200 including the `BURST` of 20. ntfy.sh allows 250.
 const REFILL_S: u64 = 480;
 
 /// The record of sent alerts. It is stored on disk, so that a restarted node repeats no alert and still reports when a problem is resolved.
@@ -69,8 +70,10 @@ struct SentAlert {
     /// again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
-    /// True if this alert is about a peer that, at some point while the alert was open, was online but could not sign. The alert is then
-    /// resolved only when the peer can sign again, not when it reconnects. See [`Concern::is_of_running_peer`].
+    /// True if this alert is about a peer that was seen online but unable to sign, at any time since the alert was raised.
+    ///
+    /// Such a peer might restart and reconnect with the same fault. So a connection is not enough to resolve the alert: the peer must be
+    /// able to sign again. See [`Concern::is_of_running_peer`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_of_running_peer: bool,
 }
@@ -144,8 +147,11 @@ impl AlertScheduler {
         Some(Message::new(now, alerts, situation.margin.clone()))
     }
 
-    /// Forgets the problems of operators that no longer hold their position in the lock. Otherwise a dead node that was replaced would be
-    /// reported as back online.
+    /// Forgets the open alerts about a peer if its position in the cluster lock no longer has the same node. `nodes` lists the current
+    /// nodes' names by position.
+    ///
+    /// Alerts identify a peer by its position. Suppose the node at position 2 is dead, and a healthy node takes that position. If the alert
+    /// stayed open, it would be resolved, and the dead node would be reported as back online.
     fn follow_operators(&mut self, nodes: &[String]) {
         if nodes.is_empty() || nodes == self.memory.nodes {
             return;
@@ -239,8 +245,10 @@ impl AlertScheduler {
         by_stage.values().filter_map(|validators| new_stage(validators)).collect()
     }
 
-    /// Takes a token from the rate limiter's bucket for one message that contains `alerts`. Returns false if too few tokens are left. The
-    /// most severe of the alerts determines how much of the bucket the message may use.
+    /// Takes one token from the rate limiter's bucket, for a message that contains `alerts`. Returns false if the message must wait.
+    ///
+    /// Every message costs one token, but part of the bucket is reserved for more severe alerts. Of the 20 tokens, a message with only
+    /// one-off events must leave 12, and a message with minor problems must leave 5. A message with a severe alert may take the last token.
     fn spend(&mut self, now: u64, alerts: &[Alert]) -> bool {
         let burst = |alert: &Alert| match (alert.level, alert.state) {
             (Level::Wrong, _) => BURST,

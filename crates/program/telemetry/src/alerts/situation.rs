@@ -26,8 +26,8 @@ const DEBOUNCE_S: u64 = 20;
 /// A peer that has announced its shutdown may be offline for this many slots without an alert, if the cluster can spare it.
 const CLEAN_RESTART_SLOTS: u64 = 10;
 
-/// How many slots to wait before reporting a missed block. If this node's beacon node lags, a block that the other nodes have published can
-/// look missed. The node can take this long to detect the lag.
+/// The number of slots from a missed block's slot until the alert about it. A block that was published can look missed if the local beacon
+/// node lags, and detecting that lag can take this long.
 const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
@@ -38,8 +38,7 @@ const START_EPOCHS: u64 = 5;
 
 const ENOUGH_NODES: &str = "The cluster is back online";
 
-/// The node state from which the current problems and events that need an alert (a `Situation`) are derived. `earnings` and `validators`
-/// are empty until the node has loaded them.
+/// The node state that is needed to work out which alerts are due. `earnings` and `validators` are empty until the node has loaded them.
 pub(super) struct Sources<'a> {
     pub(super) facts: Facts,
     pub(super) peer_names: &'a [String],
@@ -171,10 +170,10 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the problem behind the alert identified by `key` is resolved.
+    /// Whether there is positive evidence that the problem in alert `key` is over, for example that an offline peer is connected again.
     ///
-    /// `is_of_running_peer` is true if the alert's problem ([`Concern`]) is a peer that is online but cannot sign. Seeing that peer online
-    /// then proves nothing, so it must be known to sign again.
+    /// Set `is_of_running_peer` if the alert is about a peer that was online but could not sign. A connection then proves nothing, so the
+    /// function also requires evidence that the peer can sign.
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -215,10 +214,11 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// Returns the alerts to raise if this node takes too long to start signing, or if the cluster waits too long for enough nodes to start.
+/// Returns up to two alerts about a slow start: that this node takes too long to start signing, and that the cluster waits too long for
+/// enough nodes to start.
 ///
-/// The second alert shares its key with the alert for a cluster outage. So if nodes restart during an outage, that alert stays open until
-/// they sign again, instead of being reported as resolved too early.
+/// The cluster's alert has the same identifier (`Alert::key`) as the alert for an outage. If nodes restart during an outage, the outage
+/// alert therefore stays open until they sign again. With separate identifiers, the outage would be reported as resolved too early.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
@@ -377,10 +377,10 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// Whether the cluster missed a block proposal in the slot of `failure`.
+/// Whether `failure`, such as a signer's error, happened in a slot in which the cluster missed a block. Does not check that the failure
+/// caused the miss.
 ///
-/// This searches the failures in `facts`, the snapshot of the node's state. The output of `diagnose` would not do, because it omits missed
-/// blocks while the cluster is down.
+/// This searches `facts` rather than the list of current problems, which omits missed blocks while the cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
@@ -495,12 +495,14 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
     summary.proposals.iter().map(alert).collect()
 }
 
-/// Builds the "Block proposed" or "Block missed" alert from this node's own record of the duty. Returns `None` if there is nothing to
-/// report yet.
+/// Builds the "Block proposed" or "Block missed" alert from this node's own record of the duty. Returns the alert with the slot's start as
+/// a Unix time, or `None` if there is nothing to report yet.
 ///
 /// A missed block is reported once its cause is known and `BLOCK_DOUBT_SLOTS` have passed, because a lagging beacon node can make a block
-/// look missed. A proposed block is normally reported with its reward, by `paid_blocks`. This function is the fallback, and reports it only
-/// after the following epoch has ended.
+/// look missed.
+///
+/// A proposed block is normally reported by `paid_blocks`, once its reward is known. In case the reward never arrives, this function
+/// reports the block after the following epoch has ended. Both alerts have the same identifier, so only one is sent.
 fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {

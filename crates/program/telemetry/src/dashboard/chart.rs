@@ -32,10 +32,10 @@ const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 const AXES: RGBColor = RGBColor(125, 135, 145);
 const HEIGHT: u32 = 150;
 
-/// One chart series: pairs of a slot and an attestation delay in seconds.
+/// One series in a chart of attestation timing, as pairs of a slot and a delay in seconds.
 ///
-/// In the chart of a duty's steps, the delay is measured from the slot's start. In the chart that compares nodes, it is how long after the
-/// fastest node each one signed.
+/// In the chart of steps, a series shows how far into the slot one step finished, such as publishing. In the chart of nodes, a series shows
+/// how long after the fastest node one node signed.
 type Line = Vec<(u64, f64)>;
 
 /// The query parameters with which the page requests a chart.

@@ -8,7 +8,8 @@ use earnings::{
 
 /// The number of days in the earnings chart.
 const DAYS: usize = 30;
-/// The number of proposals, and of losses, that the dashboard lists.
+/// The maximum length of three lists on the dashboard: the latest block proposals, the latest duties that earned less than the full reward,
+/// and the causes of those lost rewards.
 const LISTED: usize = 6;
 
 /// The earnings as the dashboard shows them. The fields correspond to those of [`Summary`].

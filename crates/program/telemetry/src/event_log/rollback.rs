@@ -71,8 +71,8 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
 /// Logs `event` with wording for a node that was restored from a backup. The usual messages would mislead, because after a restore:
 ///
 /// - An outdated slashing protection database is expected.
-/// - The doppelganger check has another purpose. Instead of another client with the full validator key, it looks for attestations made with
-///   newer key shares, which would mean that the restored shares have been replaced.
+/// - The doppelganger check has another purpose: to find out whether the cluster has replaced its key shares since the backup. Attestations
+///   that it finds on chain probably come from the cluster's other nodes, not from a rogue client.
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(

@@ -24,23 +24,31 @@ const MAX_LINES: usize = 1_024;
 /// Log fields whose numeric values make a line distinct. Numbers in other fields are ignored when detecting repeats.
 const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 
-/// The log fields that say which duty a line is about. Two lines that differ only in these fields count as repeats if they are about the
-/// same kind of duty, because one cause can fail many duties. The duty tracker's lines about block proposals are exempt, so that every
-/// block is logged.
+/// The log fields that say which duty a line is about. Their values are ignored when detecting repeated lines, because one cause can fail
+/// many duties.
+///
+/// For example, a warning with `duty=6/attester` is a repeat of the same warning with `duty=5/attester`. The kind of duty, here `attester`,
+/// must still match.
+///
+/// The values are compared in full if the line's `duty` is a block proposal, or if the line has the topic `tracker` and a `slot` field.
+/// Such lines are thus logged for every block.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
 /// The log `topic` of lines that report the outcome of duties.
 ///
-/// In this topic, lines that differ in their `slot` field are not suppressed as repeats. Only its lines about block proposals have that
-/// field, and every block should be logged.
+/// The filter that drops repeated warnings normally ignores a line's `slot` field. In this topic, the filter assumes that a line with a
+/// `slot` is about a block proposal, and compares the slot too. So every block's outcome is logged.
 const TRACKER: &str = "tracker";
 
 /// The start of the ephemeral port range. Such ports change with each connection, so two log lines that differ only in them count as
 /// repeats.
 const CALLERS_PORTS: u16 = 32_768;
 
-/// A log filter that drops repeated warnings and errors. An INFO line resets the suppression for lines with the same `topic` field, since
-/// the problem may be over. That reset does not apply to warnings and errors about a specific duty.
+/// A log filter that drops repeated warnings and errors. A repeat has the same call site and text, ignoring details such as durations and
+/// slots. A repeat is let through after 10 minutes, and that interval doubles up to 6 hours while the problem lasts.
+///
+/// An INFO line may mean that the problem is over, so it ends the wait early for lines with the same `topic`. Lines about a specific duty
+/// are not affected by INFO lines.
 #[derive(Debug, Default)]
 pub(super) struct Repeats(Mutex<HashMap<(Identifier, String), Written>>);
 

@@ -5,8 +5,10 @@ use std::io::{self, Write};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// The number of hex digits in a root, and the minimum length that is shortened. An address has fewer and stays whole, because operators
-/// have to compare all of it.
+/// The minimum number of digits at which a hex string in an INFO log line is abbreviated. This is the length of a root, so roots and public
+/// keys are abbreviated.
+///
+/// An Ethereum address has only 40 digits and stays whole, because operators have to compare all of it.
 const LONG_DIGITS: usize = 64;
 
 const LEADING_DIGITS: usize = 8;

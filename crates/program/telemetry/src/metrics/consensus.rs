@@ -190,8 +190,9 @@ impl ConsensusMetrics {
 
     /// Returns the number of consensus rounds in the latest decision for this kind of duty, or 0 if there has been none.
     ///
-    /// Phalanx's fast consensus protocol can skip a round almost instantly, for example if its leader is offline. Such rounds are not
-    /// *costly*, so with that protocol, any decision made within the first round's timeout counts as 1 round.
+    /// Phalanx's fast consensus protocol can skip a round almost instantly, for example if the round's leader is offline. So with that
+    /// protocol, a decision within the first round's timeout counts as 1 round. For a later decision, all rounds count, including skipped
+    /// ones.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }

@@ -22,10 +22,10 @@ pub(crate) struct Readings {
     pub(crate) uses_fallback: bool,
     pub(crate) has_pending_validators: bool,
     pub(crate) registration_errors: u64,
-    /// The number of consensus rounds for the latest block or the latest attestation, whichever needed more.
+    /// The effective number of consensus rounds for the latest block or the latest attestation, whichever is higher.
     ///
-    /// With Phalanx's own extension of QBFT, the nodes can agree to skip a round at once, for example if its leader is offline. That costs
-    /// little time, so a decision within the first round's timeout counts as 1 round.
+    /// Phalanx's fast protocol can skip a round almost instantly, for example if the leader is offline. So with that protocol, any decision
+    /// within the first round's timeout counts as 1 round.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,

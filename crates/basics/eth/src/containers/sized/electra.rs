@@ -178,8 +178,9 @@ impl BeaconBlock {
         self.blind_with(self.body.execution_payload.transactions.root())
     }
 
-    /// Like `blind`, but takes a precomputed transactions root. Hashing the transactions is most of the work on a block, so a proposal does
-    /// it only once.
+    /// Returns the blinded form of this block. `transactions_root` must be the hash tree root of the payload's transactions.
+    ///
+    /// Hashing the transactions is most of the work on a block, so this method lets a caller reuse a root that is already known.
     pub(crate) fn blind_with(&self, transactions_root: Root) -> BlindedBeaconBlock {
         let body = &self.body;
         BlindedBeaconBlock {
@@ -205,7 +206,8 @@ impl BeaconBlock {
         }
     }
 
-    /// Extracts the fields that the node reads before it signs this block.
+    /// Returns a summary of this block, with its header, RANDAO reveal, graffiti, fee recipient and a few facts about its payload. A node
+    /// validates the block from this summary before it signs.
     pub(crate) fn parts(&self) -> ProposalParts {
         let is_payload_empty = self.body.execution_payload.transactions.is_empty();
         ProposalParts { is_payload_empty, ..self.blind().parts() }
@@ -229,7 +231,9 @@ impl ProposalContainer for BlockContents {
 }
 
 impl BlockContents {
-    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
+    /// Returns a summary of the block, such as its header and fee recipient, and whether there is one blob and one proof per commitment.
+    ///
+    /// `blobs` is the number of blobs. `self.blobs` is not read, so the caller can skip decoding the blobs.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
         let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), 1);

@@ -58,7 +58,10 @@ impl ProposalContainer for BlockContents {
 }
 
 impl BlockContents {
-    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
+    /// Extracts the fields that a node reads before it signs the block, such as the header and the fee recipient.
+    ///
+    /// `blobs` is the number of blobs, which is compared with the block's KZG commitments to set `blobs_fit`. `self.blobs` is not read, so
+    /// the caller can skip decoding the blobs.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
         let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), CELLS_PER_BLOB);

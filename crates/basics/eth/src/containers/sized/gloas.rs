@@ -147,8 +147,8 @@ pub struct BlockContents {
     pub blobs: Blobs,
 }
 
-/// A Gloas block never contains its execution payload, so a block without its payload envelope is treated as a blinded proposal. The
-/// builder holds the payload or, if the block is self-built, the beacon node that built it.
+/// Treats a Gloas `BeaconBlock` as a blinded proposal. From Gloas on, the execution payload is in a separate envelope, so the block itself
+/// contains no transactions.
 impl ProposalContainer for BeaconBlock {
     type Signed = SignedBeaconBlock;
     const PRESET: Preset = PRESET;

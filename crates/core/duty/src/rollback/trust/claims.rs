@@ -7,12 +7,13 @@ use slashing::{AttestationEpochs, Behind, PreviousSignatures, Watermark};
 use super::Trust;
 
 impl Trust {
-    /// Whether any peer claims to have seen this node sign an attestation for `validator` with a higher source epoch than can be confirmed.
+    /// Whether a peer claims that this node signed an attestation for `validator` with a source epoch that nothing else confirms.
     ///
-    /// The highest confirmed source is the greater of these:
+    /// A claimed source epoch is confirmed in either of these cases:
     ///
-    /// - The highest source in this node's slashing protection database.
-    /// - The highest source that the claims of f + 1 peers reach. At most f peers are faulty, so one of them is honest.
+    /// - This node's slashing DB has that source epoch or a higher one.
+    /// - At least f + 1 peers claim that source epoch or a higher one. Only f peers can be faulty, so an honest peer is among the
+    ///   claimants.
     pub(super) fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -20,14 +21,17 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the epochs and block slot at or below which the validator must not sign (its *floor*), based on what peers claim to have
-    /// seen this node sign.
+    /// Returns the validator's lower bound for signing (*floor*), computed from the epochs and slots that peers claim to have seen this
+    /// node sign.
     ///
-    /// `previous_bound` has the latest epoch and slot that this node could have signed before it restarted. Up to f peers may lie, so:
+    /// Up to f peers may lie, and a floor that is too high blocks duties. So the more harm a false claim could do, the more peers must make
+    /// the claim:
     ///
-    /// - A target epoch or slot up to `previous_bound` needs only one peer. A lie costs at most one epoch of attestations.
-    /// - A later one needs f + 1 peers.
-    /// - A source epoch always needs f + 1 peers. A lie would stop attestations until the chain justifies that epoch.
+    /// - One peer can raise the target epoch or slot as far as `previous_bound`, the highest that this node could have signed before it
+    ///   restarted. If the claim is false, at most one epoch of attestations is lost.
+    /// - Raising either beyond `previous_bound` takes f + 1 peers.
+    /// - Raising the source epoch always takes f + 1 peers. A false source epoch would stop attestations until the chain justifies that
+    ///   epoch.
     pub(super) fn claimed_floor(&self, key: &GroupKey, previous_bound: PreviousSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();

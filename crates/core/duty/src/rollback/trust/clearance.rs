@@ -32,18 +32,21 @@ pub(crate) enum Clearance {
     /// The node must sign no attestation and no block. Its slashing DB may be an outdated copy, and the node has not yet worked out and
     /// stored the epochs and slots from which it is safe to sign.
     Nothing,
-    /// The node may sign only for epochs and slots after `PreviousSignatures`. It may already have signed for earlier ones without the
-    /// slashing DB knowing.
+    /// The slashing DB may be missing signatures, so the node may sign only above a limit.
     ///
-    /// The `Watermark` shows how much of this restriction has been written to the DB. Signing waits until it has caught up, so that the
-    /// restriction survives a restart.
+    /// - The first field is the limit: the highest epoch and slot that a missing signature could have.
+    /// - The second field is how much of that limit has been written to the DB so far.
+    ///
+    /// A restart would lose a limit that is only in memory. So an attestation must wait until the limit's epoch is written, and a block
+    /// until the limit's slot is written.
     Above(PreviousSignatures, Watermark),
     /// The slashing DB is trusted to be up to date, so only its normal slashing protection rules restrict signing.
     Everything,
 }
 
 impl Clearance {
-    /// Whether this clearance lets the node sign `message`, an attestation or a block.
+    /// Whether the check for an outdated slashing DB currently lets the node sign `message`, an attestation or a block. False if `message`
+    /// could conflict with a signature that the DB has lost, or if the DB has yet to store the bound that rules out such conflicts.
     pub(crate) fn allows(self, message: Signable) -> bool {
         match self {
             Clearance::Nothing => false,
@@ -59,8 +62,10 @@ impl Clearance {
         }
     }
 
-    /// Whether the attestation is held back only because its source epoch is below that of an earlier attestation that may be missing from
-    /// the slashing DB. Signing it could then be a surround vote.
+    /// Whether `message` is an attestation that would be allowed if its source epoch were higher.
+    ///
+    /// For example, suppose that the slashing DB may be missing attestations with targets up to epoch 100. Their sources can be as high as
+    /// 99. A new attestation with a source below 99 could surround one of them.
     pub(crate) fn awaits_later_source(self, message: Signable) -> bool {
         let Clearance::Above(lost_bound, stored_floor) = self else { return false };
         let Signable::Attestation { source, target } = message else { return false };

@@ -1,4 +1,8 @@
-//! Works out since when all of this node's signatures are accounted for, either by its slashing DB or by its peers' reports.
+//! Works out the time since which all of this node's signatures are known.
+//!
+//! The slashing DB may be an old copy, so it is only certain to have the signatures of the current process. The peers' reports can reach
+//! further back, but only as far as the peers were listening. Any earlier signature may be unknown, so the node must sign nothing that
+//! could conflict with one.
 
 use qbft::Time;
 
@@ -6,11 +10,12 @@ use super::{Trust, after, earliest};
 use crate::window::Window;
 
 impl Trust {
-    /// Returns the time since which all of this node's signatures are accounted for, or `None` if no such time is known yet. A signature is
-    /// accounted for if it is in the slashing DB, or covered by what the peers report having seen this node sign.
+    /// Returns the time since which all of this node's signatures are known, or `None` if there is no such time yet. This is the earlier of
+    /// two times:
     ///
-    /// `clock_confirmed_at` is when the peers confirmed the local clock. Until they have, only their reports count, because the node cannot
-    /// tell since when its DB is complete.
+    /// - The start of the period that the peers' reports cover. It is ignored if a report is disputed.
+    /// - The end of this node's previous process, after which the slashing DB has every signature. This time depends on the local clock, so
+    ///   it is ignored until the peers have confirmed the clock (`clock_confirmed_at`).
     pub(super) fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -42,8 +47,10 @@ impl Trust {
         earliest(Some(honest_peer_since), self.all_peers_recording_since())
     }
 
-    /// Returns a time since which at least one honest peer has seen all of this node's signatures. Each peer reports such a time for
-    /// itself. Up to f peers may lie, so this picks the (f + 1)-th earliest, or returns `None` if there are fewer.
+    /// Returns a time since which at least one honest peer has seen all of this node's signatures.
+    ///
+    /// Each peer says since when it has seen them all. Up to f peers may be faulty, and could name too early a time. So this skips the f
+    /// earliest times and returns the next. `None` if fewer than f + 1 peers have named a time.
     fn honest_peer_saw_all_since(&self) -> Option<Time> {
         let mut times: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         times.sort_unstable();
@@ -51,11 +58,11 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time since which all peers have been recording the signatures that they receive from this node. Returns `None` unless
-    /// every peer has reported what it saw, and since when it has been recording.
+    /// Returns the time since which all peers have been recording this node's signatures. `None` unless every peer has reported both what
+    /// it saw and when it began to record.
     ///
-    /// After that time, this node learns of any signature that reached even one honest peer. So it does not matter if individual
-    /// connections were interrupted.
+    /// A peer may have been disconnected for part of that period. But every peer has reported, so the reports still cover each signature
+    /// from the period that reached any honest peer.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -65,12 +72,13 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time by which this node's previous process must have stopped signing, or `None` if that is not known yet.
+    /// Returns the time by which this node's previous process is taken to have stopped signing, or `None` if that is not known yet.
     ///
-    /// The estimate is normally the time at which this process started. It would be too early if the local clock was slow then. So the
-    /// result is no earlier than one slot before `clock_confirmed_at`, when the peers confirmed the clock.
+    /// The starting point is `assumed_process_end`, normally the start of this process. That time is too early if the local clock was slow
+    /// at startup. The clock is known to be right only from `clock_confirmed_at`. So the result is moved forward, if necessary, to one slot
+    /// before `clock_confirmed_at`.
     ///
-    /// Once the estimate is two epochs old, it is returned unchanged, because the previous process's duties have expired.
+    /// Two epochs after the assumed end, the previous process's duties have expired. From then on, the assumed end is returned unchanged.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
@@ -84,14 +92,14 @@ impl Trust {
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns the time by which this node's previous process is assumed to have ended. Normally this is when the check for an outdated
-    /// slashing DB began.
+    /// Returns the time by which this node's previous process is assumed to have ended, or `None` if no assumption is safe yet.
     ///
-    /// If the assumption is wrong, two processes run at once, and this node is in effect faulty. That is acceptable in a cluster that
-    /// tolerates a faulty node.
+    /// A cluster of four or more nodes uses `self.began`, normally the start of this process. If the previous process is in fact still
+    /// running, this node counts as one faulty node, which such a cluster tolerates.
     ///
-    /// In a cluster that tolerates none, enough peers must first reply without reporting a second process. Failing that, the result is one
-    /// epoch after the check began. As a safety margin, it is then `None` until two epochs after the check began.
+    /// A smaller cluster tolerates no faulty node. So it uses `self.began` only once a peer has reported what it saw this node sign,
+    /// because that report would reveal a second process. Without a report, the result is `None` for two epochs, and then `self.began` plus
+    /// one epoch.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();

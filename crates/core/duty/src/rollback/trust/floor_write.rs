@@ -10,11 +10,11 @@ pub(super) enum FloorWrite {
     /// A write is due at this time, to raise the epochs and slots at or below which the slashing DB refuses to sign. The time is in the
     /// future only when a failed write is retried.
     Due(Time),
-    /// A write is in progress, to raise the epochs and slots at or below which the slashing DB refuses to sign. The required values have
-    /// not changed since it started, so no second write is needed.
+    /// A write is in progress, to raise the epochs and slots at or below which the slashing DB refuses to sign. No further write has been
+    /// requested since this one started.
     UnderWay,
-    /// A write to the slashing DB is in progress, and another must follow. The epochs or slots up to which the DB must refuse to sign have
-    /// risen since the first write started.
+    /// A write of the lower bounds for signing to the slashing DB is in progress. The bounds may have risen again since that write started,
+    /// so a second write must follow.
     UnderWayAndDue,
 }
 

@@ -46,10 +46,10 @@ impl Trust {
         })
     }
 
-    /// Counts the peers that have watched this node for long enough to help tell whether its slashing DB is outdated.
+    /// Counts the peers whose reports of this node's signatures go back far enough to help check its slashing DB.
     ///
-    /// Such a peer has reported what it saw this node sign. Its record has no gaps, and starts at least one epoch before this node began to
-    /// check the DB.
+    /// A peer counts if it has sent its report, and has been running and in unbroken contact with this node since at least one epoch before
+    /// the check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

@@ -22,9 +22,10 @@ pub enum TrustReason {
 /// The progress of the startup check that the slashing DB is not an outdated copy, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have reported what they saw this node sign, counting only those whose records go back far enough. A peer must have
-    /// been running and in contact with this node since at least one epoch before the check began. Otherwise it may have missed recent
-    /// signatures.
+    /// How many peers have sent a report of this node's signatures that goes back far enough to check the slashing DB.
+    ///
+    /// The peer must have been running and in contact with this node since at least one epoch before the check began. Otherwise the peer
+    /// may have missed recent signatures. A silence of up to 1.5 slots, as in a quick restart of this node, does not break the contact.
     pub response_count: usize,
     /// How many peers must report what they saw this node sign, to confirm that the slashing DB is up to date. This is one more than the
     /// number of faulty nodes tolerated.
@@ -37,14 +38,16 @@ pub struct StartCheck {
     ///
     /// This can move earlier if more peers report what they have seen this node sign.
     pub blocks_from: Slot,
-    /// The first epoch in which the node may sign attestations after startup, given that its slashing DB may be missing recent ones.
+    /// The first epoch in which the node may sign attestations after startup. For earlier epochs, the node may already have signed an
+    /// attestation that is missing from the slashing DB.
     ///
-    /// At first, the node still refuses an attestation with an old source epoch, which could surround a missing one. The `all_from` field
-    /// says when that restriction ends.
+    /// From this epoch until `all_from`, the node still refuses any attestation that could surround a missing attestation.
     pub votes_from: Epoch,
-    /// The first epoch in which the startup restriction on attestations' source epochs no longer applies.
+    /// The first whole epoch in which the startup check no longer restricts attestations. The check lasts up to two epochs, or three in a
+    /// cluster of fewer than four nodes.
     ///
-    /// Until then, the node refuses attestations with an old source. Its slashing DB may lack a recent attestation, and a new one with an
-    /// older source and a later target would be a slashable surround vote.
+    /// For example, one of four nodes starts in the middle of epoch 100. Its slashing DB may lack an attestation with source 99 and target
+    /// 100. A new attestation with source 98 would surround that one. So the node refuses any source below 99 until the middle of epoch
+    /// 102, and this field is 103.
     pub all_from: Epoch,
 }

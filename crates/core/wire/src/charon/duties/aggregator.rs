@@ -54,7 +54,8 @@ struct JsonSigned<'a> {
     aggregate_and_proof: &'a RawValue,
 }
 
-/// Encodes a signed aggregate attestation as a fork header followed by SSZ. The decoder also accepts JSON.
+/// Encodes a signed aggregate attestation in Charon's format: the fork number (8 bytes), the offset of the SSZ data (4 bytes), and then the
+/// SSZ data.
 pub(crate) fn encode_signed(
     spec: &Spec,
     aggregate: &AggregateAndProof,

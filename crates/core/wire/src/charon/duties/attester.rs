@@ -50,11 +50,11 @@ const FIXED: usize = 4 + DATA + 96;
 /// An empty SSZ bitlist, which consists of just the delimiter bit.
 const NO_ATTESTERS: [u8; 1] = [1];
 
-/// Encodes a signed attestation as the fork number, then the validator index if known, then an offset and the attestation in the Electra
-/// format.
+/// Encodes a signed attestation in Charon's format: the fork number, the validator index if known, an offset, and the attestation as
+/// Electra SSZ.
 ///
-/// The attestation has exactly one committee bit set, and its `aggregation_bits` is a zero-length bitlist. So it does not identify the
-/// validator by itself.
+/// The attestation has one committee bit set. Its `aggregation_bits` are left empty, because the enclosing peer message already names the
+/// validator.
 pub(crate) fn encode_signed(
     spec: &Spec,
     data: &AttestationData,

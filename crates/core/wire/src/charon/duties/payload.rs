@@ -32,8 +32,8 @@ struct JsonValue {
     data: PayloadAttestationData,
 }
 
-/// Encodes payload attestation data as a 12-byte header (the fork number and an offset), followed by 42 bytes of SSZ. The decoder also
-/// accepts JSON.
+/// Encodes payload attestation data in Charon's format: the fork number (8 bytes), the offset of the SSZ data (4 bytes), and then 42 bytes
+/// of SSZ.
 pub(crate) fn encode_attestation_value(spec: &Spec, vote: &PayloadAttestationData) -> Vec<u8> {
     versioned::encode_aggregate(spec.fork_at(spec.epoch_of(vote.slot)), &vote.to_ssz())
 }

@@ -42,14 +42,14 @@ struct JsonBlock<'a> {
     blinded: bool,
 }
 
-/// Encodes an unsigned block as SSZ, after a prefix that gives its fork and its `BlockForm`, such as full or blinded. The decoder also
-/// accepts JSON.
+/// Encodes an unsigned block as SSZ, after a header that gives its fork and its `BlockForm`, such as full or blinded.
 ///
-/// For a locally built Gloas block:
+/// A Gloas block whose payload was built by a beacon node is encoded without its blobs. The cluster node that fetched the block keeps the
+/// blobs and publishes them.
 ///
-/// - The blobs are never included. The cluster node that fetched the block publishes them.
-/// - The execution payload is included, unless that node holds it back during consensus (`BlockForm::Held`). A summary of the payload, with
-///   its envelope's root and its fee recipient, then precedes the block.
+/// That cluster node may also hold back the execution payload during consensus (`BlockForm::Held`). In that form, a summary of the payload
+/// comes between the header and the block. The summary has the envelope's root, the fee recipient, and a byte that says whether the payload
+/// is empty.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();

@@ -31,13 +31,14 @@ pub(crate) struct SyncServer {
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// This node's latest response to a peer's regular progress report during a key ceremony:
+/// What this node said in its latest response to a peer's progress report during a key ceremony:
 ///
 /// - `Abort`: this node has aborted the ceremony.
 /// - `Goodbye`: this node acknowledges that the peer is shutting down.
 /// - `Nothing`: any other response, or none yet.
 ///
-/// The peer counts as having received an `Abort` or `Goodbye` only once it sends its next report or the stream ends.
+/// Writing a response does not show that the peer has read it. So the server keeps this value until the peer's next report arrives or the
+/// report stream ends. Only then does it record that the peer knows of the abort, or has left.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,
@@ -46,8 +47,10 @@ enum LastResponse {
 }
 
 impl SyncServer {
-    /// Responds to the sync reports on `stream`, in which the peer states its ceremony step. Returns when the stream ends or the peer opens
-    /// a new one.
+    /// Reads a peer's key ceremony progress reports from `stream`, and responds to each one. The response carries an error text if this
+    /// node rejects the report or has aborted the ceremony.
+    ///
+    /// Returns when the stream ends, or on finding that the peer has moved on to a newer stream.
     pub(crate) async fn serve(&self, from: PeerIndex, stream: &mut Stream) {
         let session = self.peers.new_session();
         if let Err(error) = self.respond_to_all(from, session, stream).await {

@@ -23,7 +23,7 @@ pub(super) struct Uplink {
 /// The result of queueing a chunk of bytes on the uplink: when the chunk will have been sent, and when the next one may be queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
-    /// When the simulated upload of the queued bytes finishes.
+    /// When the last byte of this chunk will have left the uplink.
     pub(super) left: Instant,
     /// When the connection may queue its next chunk. Until then, other connections can queue theirs, so the uplink is shared fairly.
     pub(super) next: Instant,

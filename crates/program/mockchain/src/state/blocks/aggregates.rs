@@ -100,8 +100,10 @@ impl ChainState {
         })
     }
 
-    /// Returns the validators whose bits are set. `None` unless there is exactly one bit per member, and at least one attester per
-    /// committee.
+    /// Returns the validators that attested in `aggregate`, according to its aggregation bits.
+    ///
+    /// Returns `None` if the length of the bit list differs from the total size of the aggregate's committees. Also returns `None` if the
+    /// aggregate names no committee, or names a committee in which nobody attested.
     pub(in crate::state) fn voters(&self, aggregate: &Aggregate) -> Option<Vec<ValidatorIndex>> {
         let committees = self.committees(aggregate.data.slot);
         let mut bits = aggregate.bits.iter();

@@ -11,8 +11,13 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// The result of validating a block's payload or bid: the execution block and its parent. From Gloas on, it also holds the payload that the
-/// block commits to, and the committee positions of the included payload attestations.
+/// The payload-related data from a validated beacon block.
+///
+/// - `own`: the execution payload's block hash and number.
+/// - `parent`: the same for the payload that it builds on.
+/// - `promised`: the expected contents of the payload, which is published after the beacon block. `None` before Gloas.
+/// - `positions`: the payload timeliness committee members whose votes on the previous slot's payload are in this block, by committee
+///   position. Empty before Gloas.
 pub(super) struct PayloadPart {
     pub(super) parent: ExecutionBlock,
     pub(super) own: ExecutionBlock,
@@ -135,7 +140,11 @@ impl ChainState {
         Ok(positions)
     }
 
-    /// The signatures of the payload attestations in a block, with their keys and messages.
+    /// Returns what is needed to verify each aggregated payload attestation in a block: the signature, the signers' public keys and the
+    /// signing root.
+    ///
+    /// There is one entry per aggregate. The entry is `None` if the aggregate is malformed: its slot is before Gloas, it has no signers, or
+    /// a signer is unknown.
     pub(super) fn payload_vote_claims(&self, content: &Content) -> Vec<Option<Claim>> {
         let PayloadContent::Promised { votes, .. } = &content.payload else { return Vec::new() };
         let claim = |votes: &PayloadVotes| {

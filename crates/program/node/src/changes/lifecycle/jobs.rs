@@ -134,8 +134,8 @@ async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> R
     result.await?
 }
 
-/// Executes an `action` from the `Lifecycle` state machine that blocks its thread, such as encrypting key shares or verifying the cluster
-/// lock that will replace the current one.
+/// Executes a slow `action`, such as encrypting the key shares or verifying the next cluster lock. Blocks the calling thread until the
+/// action is done.
 fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
     let context = &recovery.context;
     let data = &recovery.context.config.data;

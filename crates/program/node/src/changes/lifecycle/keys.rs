@@ -14,11 +14,11 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Sets `last` as the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations.
-/// The shares can still sign exits, so the node keeps running.
+/// Makes `last` the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations. The
+/// node keeps running after that epoch, because it may still need the shares to sign exits.
 ///
-/// Logs a warning if the node only learned of the expiry from the other operators' signed reports that they have reshared the keys. The
-/// node may then have missed that resharing, and have no new key shares to continue with.
+/// Logs a warning if the database had no final epoch yet, and `last` comes from the other operators' signed reports of a resharing. This
+/// node may have missed that resharing, and so have no new key shares to continue with.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

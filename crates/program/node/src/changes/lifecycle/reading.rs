@@ -12,8 +12,10 @@ use store::{backups, names, recovery};
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::openness::UnconfinedReason;
 
-/// The data directory's state at one moment. `disk` is the input to `Lifecycle`, the state machine that manages the node's cluster locks
-/// and key shares. Most other fields are for the operator's status display.
+/// A snapshot of what the data directory says about the node's cluster locks, key shares and backups.
+///
+/// `disk` holds the facts from which the node decides its next step, such as switching to a new lock. The other fields hold details for the
+/// operator's status display, and any failures to read the facts.
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
@@ -46,9 +48,10 @@ impl Snapshot {
         snapshot
     }
 
-    /// Returns true while a key ceremony, a switch to a new cluster lock or a recovery after a restore is in progress. The caller must then
-    /// keep rereading this state from disk. It cannot wait for its directory watch, because these can advance without modifying the top
-    /// level of the data directory.
+    /// Returns true while a key ceremony, a switch to a new cluster lock or a recovery after a restore is in progress.
+    ///
+    /// The caller normally reads a new `Snapshot` when the top level of the data directory changes. But these operations can make progress
+    /// without such a change. So while this returns true, the caller must read new snapshots regularly.
     pub(super) fn is_changing(&self) -> bool {
         let Disk { next, is_ceremony_over, has_secret, needs_restart, .. } = &self.disk;
         next.is_some()

@@ -32,8 +32,9 @@ const KEPT: &str = "This node is keeping its old key shares in former-locks. Kee
 
 /// The message shown after the old key shares have been deleted.
 ///
-/// It tells the operator to make a new backup first, and only then to destroy the earlier ones. Until then, recovering the current key
-/// shares may depend on an earlier backup, which has the key to decrypt the copy that peers store.
+/// It tells the operator to make a new backup before destroying the earlier ones. Peers store an encrypted copy of this node's current key
+/// shares, and the earlier backups hold the keys that decrypt the copy. Until there is a new backup, that may be the only way to recover
+/// the current shares.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
      keys drop-former`.";
@@ -58,8 +59,8 @@ pub(super) struct Texts {
     /// The log messages about key shares, backups and cluster changes from the previous status update. They are kept so that the current
     /// update does not log them again.
     previous_messages: BTreeSet<String>,
-    /// The log messages about key shares, backups and cluster changes from the current status update, including those suppressed as
-    /// repeats. They become `previous_messages` at the next update.
+    /// The log messages that have come up so far in the current call of `show`, whether or not they were logged. The next call uses this
+    /// set to avoid logging the same messages again.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
     started: Instant,
@@ -94,10 +95,10 @@ impl Texts {
         self.show_brake_failure(snapshot, jobs);
     }
 
-    /// Logs an error if the file that lists the slashed validators cannot be written or read. That file makes the halt in signing after a
-    /// slashing (the *brake*) survive a restart.
+    /// Logs an error if the file that lists the slashed validators cannot be read or written. The node halts signing after a slashing, and
+    /// needs that file to stay halted across a restart.
     ///
-    /// The read or write is retried. Its failure neither halts nor resumes signing.
+    /// A failure neither halts nor resumes signing. Other code retries the read or write.
     fn show_brake_failure(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let write_error = failed_write.map(|(_, why)| why);
@@ -237,8 +238,10 @@ impl Texts {
         }
     }
 
-    /// Warns if the node failed to re-sign its pending exits with the new key shares. Those exits will not carry over, so the operator has
-    /// to sign them again after the key rotation.
+    /// Warns if the node failed to sign its pending exits again with the new key shares.
+    ///
+    /// A pending exit is one that this node has signed, but that still lacks enough partial signatures. Partial signatures from old and new
+    /// shares do not combine, so the operator has to sign such an exit again after the key rotation.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
@@ -274,7 +277,9 @@ impl Texts {
         }
     }
 
-    /// Records in the status why the node is keeping its old key shares, or that it has deleted them.
+    /// Updates the line in the node's status report about old key shares, which a cluster change has replaced.
+    ///
+    /// The line says why the old shares are still on disk, or confirms their deletion, or reports an error.
     fn show_old_shares(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let context = &self.recovery.context;
         let failure =
@@ -298,9 +303,10 @@ impl Texts {
         context.status.update(|state| state.old_shares = text);
     }
 
-    /// Updates the status text on recovering key shares that are newer than the operator's backup. The text says whether peers store an
-    /// encrypted copy of this node's latest shares. On a node restored from an outdated backup, it also shows the progress in fetching that
-    /// copy.
+    /// Updates the status text that says whether this node's latest key shares can be recovered from an older backup.
+    ///
+    /// Such a recovery needs an encrypted copy of the shares, so the text says whether peers store one. On a node that was restored from an
+    /// outdated backup, the text also shows the progress in fetching the copy.
     fn show_recovery(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let protocol = &self.recovery;
         let disk = &snapshot.disk;

@@ -62,8 +62,13 @@ impl CatchUp {
         self.context.proofs.watch().borrow().replacement().is_some()
     }
 
-    /// Returns true if an encrypted copy of key shares belongs to a cluster lock that can succeed this node's current one. `label` is the
-    /// copy's unencrypted header. `Generation::replaces` has the rules.
+    /// Returns true if this node may switch to the cluster lock named in `label`, the header of an encrypted copy of key shares.
+    ///
+    /// - With the same key shares, that lock must add validators. The shares must have no known expiry.
+    /// - With different shares, that lock must have at least as many validators. Its shares must start signing later than the current
+    ///   shares did, and after their expiry if that is known.
+    ///
+    /// An expiry is known if enough operators have signed reports that state the current shares' last epoch.
     fn is_newer(&self, label: &Label) -> bool {
         // If the peers have proven a last epoch for our shares, the bundle's shares must start after it.
         let proven_last_epoch = self.context.proofs.watch().borrow().last_epoch();
@@ -145,11 +150,11 @@ impl CatchUp {
         })
     }
 
-    /// Decrypts this node's current key shares from `bundle`, and stores them with their cluster lock `next`, ready to replace the outdated
-    /// ones from the backup.
+    /// Decrypts the key shares in `bundle`, and stores them on disk with `next`, the cluster lock that they belong to. This is how a node
+    /// that was restored from an outdated backup catches up with its cluster.
     ///
-    /// The node restarts with `next` as soon as the shares may sign. That start runs the same slashing safety checks as a start after a
-    /// restore from a backup.
+    /// The node restarts with `next` as soon as the decrypted shares may sign. It then runs the same slashing safety checks as after any
+    /// restore.
     fn adopt(&self, bundle: &ShareBundle, next: &Lock) -> Result<(), Failure> {
         // A bundle from another peer may have been adopted in the meantime.
         if !self.wants_bundle() {

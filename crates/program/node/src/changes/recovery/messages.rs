@@ -20,16 +20,17 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Asks whether the cluster locks with these hashes are outdated. The response is a `RecoveryState`. It has the operators' signed
-    /// reports of any cluster change that replaced one of them, and lists the encrypted copies of the sender's key shares that the receiver
-    /// stores.
+    /// Asks whether the cluster locks with these hashes have been replaced by newer locks.
+    ///
+    /// The receiver responds with a `RecoveryState`. For each replaced lock, the response has the operators' signed reports of the
+    /// replacement. The response also lists the encrypted copies of the sender's key shares that the receiver stores.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Sends the receiver proof that cluster locks have been replaced. Each proof consists of the operators' signed reports of a cluster
-    /// change. The response is empty.
+    /// Delivers proof that some cluster locks have been replaced. A proof is a set of reports, each signed by an operator, which say that a
+    /// cluster change has produced a newer lock.
     ///
-    /// It covers only the locks for which the receiver asked for proof, by listing them in `RecoveryState::unsettled` in an earlier
-    /// response.
+    /// A node sends this request after a peer has asked for such proofs in `RecoveryState::unsettled`. The request covers only the locks
+    /// that the peer listed there. The response is empty.
     #[serde(rename = "ends")]
     Proofs(Evidence),
     /// Asks the receiver to store an encrypted copy of the sender's key shares. The sender can fetch it again after a restore from an old
@@ -52,23 +53,28 @@ pub(super) struct RecoveryState {
     /// its `Request::State`.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The hashes of the cluster locks for which the responder would like proof that their key shares were replaced. The requester follows
-    /// up with any proofs that it has.
+    /// The hashes of the cluster locks for which the responding node wants proof that their key shares were replaced. The receiver should
+    /// send any such proofs that it has, because the responding node may have missed a cluster change.
     ///
-    /// The list has the responder's current and earlier locks for which it lacks that proof. The current lock also stays listed until the
-    /// responder knows whether its own operator was removed. Always empty from peers on Phalanx 0.4.0.
+    /// The list has the responding node's current and earlier locks that lack such a proof. The current lock is also listed while that node
+    /// does not know whether a change has removed its operator.
+    ///
+    /// Always empty from peers on Phalanx 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.
     #[serde(rename = "parcels")]
     pub(super) share_bundles: Vec<Label>,
-    /// The hashes of the responding node's current cluster lock, and of the lock that is about to replace it, if any. The requester may
-    /// upload an encrypted backup of its own key shares only for these locks.
+    /// The hashes of the responder's current cluster lock, and of the lock that it is about to switch to, if any.
+    ///
+    /// The requester can ask the responder to store an encrypted copy of the requester's key shares. The responder rejects the copy unless
+    /// the shares belong to one of these locks.
     pub(super) locks: Vec<Root>,
 }
 
-/// The node to which a `Request` is sent, and the network host through which to send it. That host uses either the cluster's regular
-/// connections, or a short-lived connection opened just for this protocol.
+/// The destination of a `Request`: a peer, and the local libp2p host that is connected to that peer.
+///
+/// The host uses either the cluster's regular connections, or a short-lived connection opened just for the recovery protocol.
 #[derive(Clone, Copy)]
 pub(super) struct Recipient<'a> {
     pub(super) host: &'a Host,

@@ -26,7 +26,8 @@ use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{request, share_bundle};
 
-/// This module's log target, fixed because log filters and the JSON log depend on it.
+/// This module's log target. It is hard-coded instead of following the module path, because existing log filters and the JSON log depend on
+/// this name.
 const LOG_TARGET: &str = "node::changes::recovery::parcels";
 
 /// The minimum interval between writes of a peer's share bundle (the encrypted copy of its key shares). Without it, a peer could slow down
@@ -45,10 +46,11 @@ pub(crate) struct ShareBundles {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the headers of this node's share bundles (encrypted copies of its key shares) that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// True if a peer was found to store an encrypted copy (a share bundle) of this node's key shares.
+    /// True if a peer was found to store a share bundle of this node, which is an encrypted copy of this node's key shares.
     ///
-    /// The node's backups can decrypt that bundle, so it must be replaced when the operator discards a backup. The node normally knows that
-    /// a bundle exists because it keeps one on its own disk. After a restore it has none, and relies on this flag.
+    /// A backup of this node contains a secret key that can decrypt such a bundle. When the operator discards the backup, the node must
+    /// overwrite the bundle at its peers, so the node needs to know that a bundle exists. Normally the copy on its own disk shows that. A
+    /// restored node has no such copy, and relies on this flag.
     peer_has_our_bundle: AtomicBool,
 }
 
@@ -144,11 +146,12 @@ impl ShareBundles {
         Some(part)
     }
 
-    /// Checks whether the peer stores a share bundle of this node, that is, an encrypted copy of its key shares. Downloads the bundle to
-    /// verify its signature. Does nothing if this node already knows of such a bundle.
+    /// Checks whether a peer stores a share bundle (an encrypted copy of key shares) made by this node, and if so sets
+    /// `peer_has_our_bundle`. Downloads the bundle to verify its signature. Does nothing if this node already knows of such a bundle.
     ///
-    /// A node restored from a backup has no record of its bundle, but needs to know that one exists. When the operator discards a backup,
-    /// the node overwrites the bundle so that the discarded backup cannot decrypt it.
+    /// This node's backups can decrypt the bundle. So when the operator discards a backup, the node must replace the bundle with one that
+    /// the discarded backup cannot decrypt. A restored node has no local copy of its bundle, and would otherwise not know that there is one
+    /// to replace.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -186,8 +189,8 @@ impl ShareBundles {
         self.receipts.lock().insert(recipient.peer, stored_at_peer);
     }
 
-    /// Sends an encrypted copy of this node's key shares, identified by `label`, to a peer for storage. Returns true if the peer
-    /// acknowledged the request.
+    /// Asks a peer to store the encrypted copy of this node's key shares that `label` identifies. Returns true if the peer confirms that it
+    /// has stored the copy.
     async fn send_bundle(&self, peer: Recipient<'_>, label: &Label) -> bool {
         let Some(bundle) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
         peer.send(&Request::Keep(Box::new(bundle))).await.is_some()
@@ -203,11 +206,12 @@ impl ShareBundles {
         );
     }
 
-    /// Encrypts this node's key shares into a share bundle and stores it. This can be slow.
+    /// Encrypts this node's key shares into a share bundle, and stores the bundle on disk. This can be slow.
     ///
-    /// `hash` identifies the cluster lock that the shares belong to: the current lock or the next one. `recipients` are the recovery keys
-    /// of this node's backups, so a node restored from one of those backups can decrypt the bundle. `recipients` normally omits the backups
-    /// that already contain these shares.
+    /// `hash` identifies the cluster lock that the shares belong to: the current lock or the next one.
+    ///
+    /// `recipients` are the public keys to encrypt to, which the caller chooses. Each of this node's backups has its own key pair, and
+    /// contains the secret key. So a node restored from one of the chosen backups can decrypt the bundle.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -244,7 +248,10 @@ impl ShareBundles {
         summary.position(&self.me)
     }
 
-    /// Requests an encrypted copy of the current key shares (a share bundle) from the keeper, the only process that holds them.
+    /// Requests a share bundle: an encrypted copy of this node's current key shares. The request goes to the keeper, the only process that
+    /// holds the key shares.
+    ///
+    /// The bundle is encrypted to `recipients`, the `age` public keys of the node's backups.
     fn request_sealing(
         &self,
         recipients: &[String],

@@ -27,7 +27,9 @@ use crate::changes::context::Context;
 /// and it then has to fetch the new ones from a peer.
 const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 
-/// The maximum backoff between attempts to reach a disconnected peer, for a node restored from a backup. It is shorter than the usual
+/// The maximum backoff between attempts to reach a disconnected peer, if this node was restored from a backup.
+///
+/// The restored key shares may be outdated, and this node then has to fetch newer ones from a peer. So it retries sooner than the usual
 /// [`MAX_VISIT_BACKOFF`].
 const MAX_VISIT_BACKOFF_IF_RESTORED: Duration = MAX_BACKOFF;
 
@@ -138,11 +140,12 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary libp2p host that dials the nodes in `visited`, to find out whether they or this node have an outdated cluster
-    /// lock. Logs a warning and returns `None` if the host cannot start.
+    /// Starts a temporary libp2p host that dials the given nodes, so that each side can learn whether its cluster lock is outdated. Logs a
+    /// warning and returns `None` if the host cannot start.
     ///
-    /// A node with a different lock might reject this node's usual libp2p identity, so the host uses a second one, derived by
-    /// `NodeKey::visitor`. Nodes accept that identity from current and past operators, but only for the recovery protocol.
+    /// A node rejects regular connections from nodes that its cluster lock does not list, such as a removed node. So this host uses a
+    /// separate *visitor* identity, derived from this node's key. Nodes accept the visitor identities of both current and past operators,
+    /// but only for the recovery protocol.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

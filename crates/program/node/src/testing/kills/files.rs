@@ -192,10 +192,10 @@ fn pool(scene: &Scene) -> StoredPool {
     StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
-/// Returns a closure that stores a suggested cluster change on disk, for the test that kills a process while it writes.
+/// Returns a closure that saves one suggested cluster change to disk per call. The kill test calls the closure with 1, 2, 3 and so on in a
+/// child process, and then kills the child.
 ///
-/// The closure takes a write number `n`, and stores a change of the builder list with `n` as its timestamp. The test can then tell from the
-/// files which write survived.
+/// Call `n` saves a suggested builder list whose timestamp is `n`. So the timestamps on disk show which calls survived the kill.
 pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
     let mut stored = pool(scene);
     Box::new(move |number| {

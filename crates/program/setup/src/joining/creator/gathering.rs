@@ -23,12 +23,13 @@ use crate::joining::{
     AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
 };
 
-/// Capacity of the queue that reports the peer IDs of rejected connections. An overflow is harmless, because the peer reconnects and is
-/// reported again.
+/// Capacity of the queue that reports the peer IDs of rejected connections.
 ///
-/// During setup, this node only accepts connections that use an invitation's key. Once an invited operator confirms the cluster
-/// configuration, its node connects for the key ceremony with its identity key instead. That connection is rejected, but reveals the
-/// confirmation.
+/// This node reads the queue to learn which operators have confirmed the cluster configuration. An invited node first connects with its
+/// invitation's key. Once its operator confirms, it reconnects for the key ceremony with its identity key. During setup, this node rejects
+/// that key, so the peer ID appears in the queue.
+///
+/// An overflow is harmless, because the peer reconnects and is reported again.
 const REFUSED: usize = 64;
 
 /// How long the node that creates a cluster waits before it exits with an error, if it cannot ask its own operator to confirm the cluster
@@ -44,8 +45,8 @@ const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// cluster setup is aborted, the creating node waits this long to hear from all invited nodes that are running.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// How long a node behind a router waits for the first join request from an invited node before it shows connectivity advice to its
-/// operator.
+/// How long the node that creates the cluster waits for the first join request. If none arrives and the node seems to be behind a NAT, it
+/// shows its operator advice on making it reachable.
 const SILENCE: Duration = Duration::from_secs(15);
 
 /// How often the setup deadlines are checked.
@@ -115,13 +116,15 @@ struct Gathering<'a> {
     me: Member,
     connection: &'a Connection,
     later_mapping: Option<watch::Receiver<net::Mapping>>,
-    /// The operators that have confirmed the cluster configuration. An invited node first connects with a temporary key from its
-    /// invitation. It signals confirmation by reconnecting with its own identity key.
+    /// The invited operators that have confirmed the cluster configuration.
+    ///
+    /// An invited node connects to the creator with its invitation's key, and switches to its own identity key only after its operator has
+    /// confirmed. So a connection with the identity key counts as the confirmation.
     confirmed: BTreeSet<PeerIndex>,
     /// Receives whether this node's operator accepts the cluster configuration. Set while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators last shown to the user as being waited for. The flag is true if they had yet to confirm the cluster configuration, and
-    /// false if they had yet to join the cluster.
+    /// The content of the latest "waiting for" message, as `(have_joined, operators)`. If `have_joined` is true, the message said that
+    /// `operators` have yet to confirm the cluster configuration. Otherwise it said that they have yet to join.
     shown: Option<(bool, Vec<PeerIndex>)>,
     /// The invited operators that were sent the outcome of their join request: either the list of all the cluster's nodes, or the reason
     /// why setup was aborted.
@@ -288,12 +291,14 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// Decides what to do next while notifying the other operators that setup was aborted. Call it repeatedly until it returns an error.
+    /// Decides the next step in telling the other operators that setup was aborted. Call it repeatedly until it returns an error.
     ///
-    /// - `Ok(None)`: keep serving join requests. Operators that are still joining learn of the abort from the responses.
-    /// - `Next::CallOff`: pause serving, and notify the operators that are already waiting in the key ceremony. If operators that are still
-    ///   joining have yet to be told, this is delayed until two seconds (`ROUND`) after `began`.
-    /// - An error: end the setup, because all have been notified, time has run out, or `is_stopped` is true.
+    /// Operators that are still joining learn of the abort from the responses to their requests. Operators that are already waiting in the
+    /// key ceremony must be told through the ceremony's protocol. This node alternates between the two groups:
+    ///
+    /// - `Ok(None)`: keep serving join requests. While a joining operator has not been told, serving lasts at least `ROUND` from `began`.
+    /// - `Next::CallOff`: stop serving, and tell the listed operators in the ceremony.
+    /// - An error, which reports the abort and is the normal outcome: everyone knows, time has run out, or `is_stopped` is true.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,

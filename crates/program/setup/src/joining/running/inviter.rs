@@ -47,7 +47,8 @@ pub struct Inviter {
     pub data: DataDirectory,
     /// The file of registrations that override those in the lock. It need not exist.
     pub overrides_file: PathBuf,
-    /// How others reach the node.
+    /// The inviting node's network settings, such as its listen addresses and relays. They determine the addresses that go into an
+    /// invitation.
     pub connection: Connection,
     /// A handle to the running node's P2P connections. Join requests from invited operators are served over a side channel on these
     /// connections.
@@ -94,8 +95,10 @@ impl Inviter {
         }
     }
 
-    /// Lets the new operator who holds this node's current invitation to the cluster connect, and responds to their requests. Returns when
-    /// the invitation is deleted or replaced, or has expired and is no longer needed.
+    /// Serves this node's current invitation: accepts the invited node's connection, and responds to its requests.
+    ///
+    /// Returns when the invitation is deleted or replaced, or has expired. An expired invitation is still served if the cluster change that
+    /// adds the invited operator is pending or has been applied.
     async fn serve_one(&self, stored: &mut StoredPool, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
@@ -200,8 +203,8 @@ impl Inviter {
     /// - The node has no address or relay at which the new operator could reach it.
     /// - Another process has locked the directory of suggested cluster changes (`stored`).
     /// - The invitation on disk has been replaced or deleted since the caller read it.
-    /// - The invitation has expired, in which case it is deleted. An invitation that has been used stays valid while the operator's
-    ///   addition is pending or has succeeded.
+    /// - The invitation has expired, and the change that adds the new operator is neither pending nor applied. The invitation is then
+    ///   deleted.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -254,9 +257,9 @@ impl Inviter {
 
 /// Returns true if the node should still respond to join requests that use this invitation.
 ///
-/// Using the invitation creates a suggested cluster change that adds the joining operator. Until the invitation expires, the node always
-/// responds, so that this operator can learn why the change has failed. After that, it responds only if the change awaits approval, is
-/// being applied or has been applied.
+/// The first request proposes a cluster change that adds the joining operator. That change can fail, for example if the other operators
+/// decline it. So that the joining operator can learn of a failure, the node always responds until the invitation expires. After the
+/// expiry, it responds only if the change awaits approval, is being applied or has been applied.
 fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
@@ -264,13 +267,14 @@ fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
         || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
-/// Handles a request from `member` to join the running cluster with the invitation `served`. Returns the response to send, which may be a
-/// rejection.
+/// Handles a request from `member` to join the running cluster. Returns the response to send, which may be a rejection. `served` is the
+/// invitation that the request uses.
 ///
-/// For the first node that uses the invitation, this suggests a cluster change that adds it. Any other node is rejected. `declines` means
-/// that the joining operator has backed out, so the change is withdrawn.
+/// The first request creates a cluster change that would add `member`, for the operators to approve. Any other node that uses the
+/// invitation is rejected. If `declines` is true, the joining operator has backed out, and the change is withdrawn.
 ///
-/// Returns `None` if another process has locked `stored`, the on-disk pool of suggested changes, or if the invitation is gone.
+/// Returns `None` if another process has locked `stored`, the on-disk pool of suggested changes. Also returns `None` if the invitation's
+/// file has been deleted or replaced since `served` was read.
 fn admit(
     stored: &mut StoredPool,
     served: &PendingInvitation,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;
 
-/// The inviting node's peer index on the two-party channel that it opens for an invitation. The other party is `GUEST`, the joining node.
+/// The inviting node's peer index on the connection over which a joining node sends its requests. That connection has only two parties: the
+/// inviter, and the joining node (`GUEST`). These indices are unrelated to the nodes' positions in the cluster.
 pub(super) const INVITER: PeerIndex = PeerIndex(0);
 pub(super) const GUEST: PeerIndex = PeerIndex(1);
 
@@ -31,7 +32,8 @@ pub(super) enum Document {
     Lock,
     /// The signed builder registrations that have changed validators' fee recipients or gas limits since the cluster lock was created.
     Fees,
-    /// The list of who has been given signatures of the validators' voluntary exits, as far as the inviting node knows.
+    /// The inviting node's record of who has received partial or complete signatures of voluntary exits. Such signatures stay valid, so
+    /// their holders may be able to exit the validators later.
     ///
     /// Release 0.4.0 ignores requests for this document, so the joining node asks for it only if a [`JoinResponse`] says that it exists.
     ExitRecord,
@@ -42,11 +44,10 @@ pub(super) enum Document {
 pub(super) enum Request {
     /// Requests the bytes of `document` from offset `from`. The last part is shorter than [`PART_BYTES`].
     Part { document: Document, from: usize },
-    /// A request to join the cluster. The response is a [`JoinResponse`]. The invitation is single-use: it admits only the first node whose
-    /// ENR arrives.
+    /// Asks to join the cluster or, if `declines` is true, backs out of joining. The response is a [`JoinResponse`]. After a decline, the
+    /// inviting node withdraws the cluster change that would add the joining operator.
     ///
-    /// `declines` is true if the joining operator has decided not to join. The inviting node then withdraws the cluster change that would
-    /// add them.
+    /// The invitation is single-use. The first node whose ENR arrives uses it up, even if that node declines.
     Join { member: Member, declines: bool },
 }
 
@@ -62,8 +63,8 @@ pub(super) struct JoinResponse {
     pub(super) peers: Vec<(u8, String)>,
     /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// Whether the inviting node has an exit record, which lists who has received voluntary exit signatures and so may be able to exit the
-    /// validators. If so, the joining node can download it as [`Document::ExitRecord`].
+    /// True if the joining node can download [`Document::ExitRecord`] from the inviting node. That document lists who has received
+    /// signatures of voluntary exits, such as another operator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_exit_record: bool,
 }

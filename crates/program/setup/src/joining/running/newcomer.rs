@@ -329,8 +329,8 @@ impl Admission {
         self.newcomer.end(why)
     }
 
-    /// Asks to join the cluster, which makes the inviting node suggest a cluster change that adds this node. Polls the state of that change
-    /// until `is_reached` returns true. The future can be cancelled at any time.
+    /// Asks the inviting node to propose a cluster change that adds this node, and then polls the state of that change. Returns the change,
+    /// with the operators' messages about it, once `is_reached` accepts its state. The future can be cancelled at any time.
     ///
     /// # Errors
     /// Fails if the change is closed without being applied, or if the directory cannot be written. Also fails if the inviting node rejects
@@ -380,7 +380,9 @@ impl Admission {
     }
 
     /// Returns the existing operators' addresses, and the P2P relays to use. If this node replaces an operator, that operator is left out.
-    /// The addresses are labelled with operator indices from the current cluster lock, which stay the same when an operator joins.
+    ///
+    /// Each address is labelled with its operator's index in the current cluster lock. These operators keep their indices when this node
+    /// joins, so the labels are also valid for the new lock.
     pub fn peers(&self, connection: &Connection) -> (Vec<PeerAddress>, Vec<RelaySource>) {
         let Newcomer { invitation, saved, .. } = &self.newcomer;
         let inviter = self.inviter().0;

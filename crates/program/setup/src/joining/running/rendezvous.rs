@@ -1,8 +1,10 @@
-//! Lets a joining node, the *guest*, reach the node that invited it through a cluster peer that acts as a relay (docs/protocol/joining.md).
+//! Lets a joining node, the *guest*, use a cluster peer as a relay to reach the inviting node (docs/protocol/joining.md).
 //!
-//! The inviting node lists reachable peers as relays in the invitation. It asks them to accept connections from the guest's temporary key,
-//! which is derived from the invitation. The request is repeated periodically, so the relays store nothing on disk, and a restart on either
-//! side loses nothing.
+//! The inviting node lists reachable peers as relays in the invitation. It then asks those peers to accept connections from the guest's
+//! temporary key, which is derived from the invitation.
+//!
+//! The inviting node repeats that request every few seconds. A relay therefore needs to store nothing on disk, and nothing is lost if the
+//! relay or the inviting node restarts.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,11 +34,10 @@ const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A peer that invites a new operator can ask this node to relay traffic for that operator's node, the *guest*. This is the minimum time
-/// before the same peer may replace its guest with another.
+/// The minimum time before a peer may replace its guest. A guest is an invited node whose traffic this node relays at that peer's request.
 ///
-/// Only a few guests can be admitted at once, and a replaced guest still counts for a moment. A peer that switched faster could therefore
-/// use up the limit.
+/// This node has only a few places for guests, and a replaced guest's place is not freed immediately. A peer that switched guests rapidly
+/// could take up all the places.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// Maximum number of cluster peers that an invitation to join the cluster lists as relays, through which the invited node can reach this
