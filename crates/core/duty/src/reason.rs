@@ -147,7 +147,7 @@ pub enum Reason {
     PaysTooLittle,
     /// The attestation's head does not descend from its target checkpoint.
     HeadOffTarget,
-    /// The block commits to a payload that is not available.
+    /// The consensus leader proposed a self-built Gloas block without the matching execution payload, so nobody could publish that payload.
     PayloadMissing,
     /// The local beacon node has seen no block of the slot, so there is no payload to attest to.
     NoBlock,

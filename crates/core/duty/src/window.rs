@@ -90,8 +90,8 @@ impl Window {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// Returns when the duty engine emits the duty's final tally, and reports the validators that have missed it. This is normally when the
-    /// duty expires and its state is dropped.
+    /// Returns the time at which the engine reports the duty's outcome, including which validators missed the duty. This is normally when
+    /// the duty expires and its state is dropped.
     ///
     /// Selection proofs are kept for two epochs, but are useful only in their own slot. So they are reported at the end of that slot.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {

@@ -112,8 +112,8 @@ impl Entry {
         self.is_overtaken
     }
 
-    /// Returns the partial signatures that each operator has sent for the validator registrations or voluntary exits that this entry
-    /// suggests. They are not verified.
+    /// Returns the partial signatures that each operator has sent for this proposed cluster change. They sign the validator registrations
+    /// or voluntary exits that the change creates, and have not been verified.
     pub fn signatures(&self) -> impl Iterator<Item = (PeerIndex, &[SignatureBytes])> {
         self.of_kind(Kind::Signatures).filter_map(|(operator, body)| match body {
             Body::Signatures { signatures, .. } => Some((operator, signatures.as_slice())),

@@ -122,7 +122,7 @@ impl Codec {
         EncodedAnnouncement { content: content.clone(), digest, wire: any::encode(type_url, &value).into() }
     }
 
-    /// Encodes the message that a ceremony output sends to a peer. Returns `None` if the output is not such a message.
+    /// Encodes a message that the key ceremony's state machine wants to send to a peer. Returns `None` if `output` is any other action.
     pub fn outgoing(&self, output: &Output) -> Option<OutgoingMessage> {
         let (to, channel, subject, bytes) = match output {
             Output::RequestEndorsement { of, announcement } => {

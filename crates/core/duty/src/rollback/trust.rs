@@ -469,10 +469,10 @@ impl Trust {
     }
 
     /// Returns the validators in `candidates` for which the slashing DB was missing a signature, and the peers that reported those
-    /// signatures. A signature was missing if a peer reports a higher epoch or slot than the DB held before it was caught up.
+    /// signatures. Called after the DB's minimum epochs and slots have been raised to match the peers' reports.
     ///
-    /// One peer's report is enough for a target epoch or a slot. A source epoch needs f + 1 peers, because a false source epoch could block
-    /// attestations for a long time.
+    /// A signature was missing if a peer reports a higher epoch or slot than the DB held before that update. A higher source epoch counts
+    /// only if f + 1 peers report it, because a single lying peer could otherwise stop this node from attesting.
     fn find_lost_signatures(&self, candidates: Vec<Behind>) -> Found {
         let mut behind = candidates;
         behind.retain(|validator| {

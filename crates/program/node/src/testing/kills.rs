@@ -227,7 +227,7 @@ struct WriterProcess {
     /// The sequence number of the latest write to the file under test that the child process has reported as complete. It is 0 until the
     /// first report.
     returned: u8,
-    /// What else the process has printed, such as a panic.
+    /// The lines on the child's stderr that do not report a completed write, such as a panic message.
     other_lines: Vec<String>,
 }
 
