@@ -171,9 +171,18 @@ fn a_node_finds_its_files_after_its_working_directory_is_renamed() {
         let mut command = phalanx();
         command.current_dir(cluster.join(started_in)).arg(command_name).args(flags);
         command.args(["--beacon-node-endpoints", &beacon_node::start(HOODI), "--p2p-port-mapping=false"]);
-        command.args(["monitoring", "validator-api"].map(|port| format!("--{port}-address=127.0.0.1:0")));
+        let monitoring = free_address();
+        command.args(["--monitoring-address", &monitoring, "--validator-api-address=127.0.0.1:0"]);
         command.args(["--p2p-tcp-address", &free_address()]);
         let (mut keeper, _) = start(&mut command);
+
+        // The node creates its earnings database after it has started. SQLite uses an absolute path for as long as the file is open, so a
+        // rename at that moment would fail the write.
+        wait_until(|| {
+            let status: Value = serde_json::from_str(&get(&monitoring, "/status.json").1).unwrap_or_default();
+            status["earnings"].is_object()
+        });
+
         let renamed = cluster.with_file_name("renamed");
         fs::rename(&cluster, &renamed).expect("renamed");
 
