@@ -251,7 +251,7 @@ impl Presence {
     /// A dishonest peer could withhold its vote in order to become the next leader and pick the block. The quorum then needs the slowest
     /// peer's vote, so this timeout leaves time for the slowest peer.
     ///
-    /// A peer could also be slow on purpose, to stretch the timeout. So the allowance for the slowest peer is capped at one second. The
+    /// A peer could also be slow on purpose, to stretch the timeout. So the time given to the slowest peer is capped at one second. The
     /// timeout exceeds one second only if even the fastest quorum needs longer.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))

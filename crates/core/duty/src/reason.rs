@@ -56,7 +56,7 @@ pub enum Reason {
     CheckpointsUnconfirmed,
     /// This node did not sign the attestation, because its beacon nodes contradict the source checkpoint that consensus decided.
     ///
-    /// The refusal is meant to stop an attestation with a wrong source. It applies only if the signing threshold is higher than the
+    /// This check is meant to stop an attestation with a wrong source. It applies only if the signing threshold is higher than the
     /// consensus quorum. Otherwise the quorum that made the decision could complete the signature without this node.
     SourceContradicted,
     /// The duties of the slot are not known yet.

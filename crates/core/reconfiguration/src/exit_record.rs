@@ -68,7 +68,7 @@ impl ExitRecord {
         ExitRecord([(holder, validators)].into())
     }
 
-    /// Adds the entries of `other` to this record, and returns whether any were new. An entry says that some party, such as an operator,
+    /// Adds the entries of `other` to this record, and returns whether any were new. An entry says that someone, such as an operator,
     /// may hold exit signatures for a validator.
     pub fn merge(&mut self, other: &ExitRecord) -> bool {
         let mut has_grown = false;
@@ -81,7 +81,7 @@ impl ExitRecord {
         has_grown
     }
 
-    /// Returns the parties that may hold a partial or complete signature of this validator's voluntary exit. A party is an operator, the
+    /// Returns everyone who may hold a partial or complete signature of this validator's voluntary exit. A holder is an operator, the
     /// cluster's other nodes, or whoever has the exported signature files.
     pub fn holders_of(&self, key: &GroupKey) -> Vec<Holder> {
         let holdings = self.0.iter().filter(|(_, validators)| validators.contains_key(key));
