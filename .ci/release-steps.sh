@@ -122,10 +122,11 @@ step_determinism() {
 # What completes under the old rules completes under the fast protocol.
 step_paired() { cargo run --release --locked --package sim -- --paired --seeds 2000; }
 
-# Key ceremonies with real signatures, and then changes, backups and restores.
+# Key ceremonies with real signatures; changes, backups and restores; outages and second signers.
 step_lives() {
   cargo run --release --locked --package sim -- --ceremonies --seeds 1000
   cargo run --release --locked --package sim -- --lives --seeds 10000
+  cargo run --release --locked --package sim -- --signers --seeds 2000
 }
 
 step_sweeps() {

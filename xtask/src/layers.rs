@@ -45,7 +45,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("cluster", "error-help eth bls qbft"),
     ("slashing", "error-help eth bls cluster"),
     ("dkg", "error-help eth bls qbft cluster"),
-    ("reconfiguration", "error-help eth bls qbft cluster dkg"),
+    ("reconfiguration", "error-help eth bls qbft cluster dkg slashing"),
     ("duty", "eth bls qbft retry cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
     ("diagnosis", "eth qbft cluster slashing reconfiguration duty wire"),

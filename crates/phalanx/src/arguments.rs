@@ -370,8 +370,8 @@ pub(crate) struct Run {
 
     #[command(flatten)]
     pub(crate) signing: Signing,
-    /// Number of epochs to watch for another client attesting with the same keys. This doppelganger check runs the first time a cluster
-    /// with split keys starts; 0 skips it and signs immediately
+    /// Number of epochs to watch for another client attesting with the same keys. This doppelganger check runs once for each split key,
+    /// and after a restore. 0 skips it, and also the search for a second signer after an outage
     #[arg(long, env = "PHALANX_DOPPELGANGER_EPOCHS", group = protections::OFF_AT_0, value_name = "EPOCHS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub(crate) doppelganger_epochs: u64,
 

@@ -83,6 +83,15 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
     let messages = [
         PeerMessage::BeaconNodes(report),
         PeerMessage::Slashed([eth::ValidatorIndex(7)].into()),
+        PeerMessage::Evidence(duty::EvidenceReport {
+            seen: [duty::Evidence {
+                slot: eth::Slot(9),
+                validator: eth::ValidatorIndex(7),
+                kind: duty::EvidenceKind::DoubleVote,
+            }]
+            .into(),
+            ..Default::default()
+        }),
         PeerMessage::Status(status),
         PeerMessage::Skip { duty, round: Round::FIRST.next() },
         PeerMessage::ValueRequest { duty, hash: Hash([1; 32]) },

@@ -41,6 +41,7 @@ pub mod paired;
 pub mod plan;
 pub mod routine_fault;
 pub mod run;
+pub mod signers;
 pub mod test_sweep;
 pub mod trace;
 pub mod world;

@@ -118,9 +118,14 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::CheckpointsPolled { data, .. } => {
             ("surveyed", None, data.map_or(0, |data| first(&data.target.root.0)))
         }
-        Input::Liveness { live, .. } => {
-            ("liveness", None, live.as_ref().map_or(u64::MAX, |live| live.len() as u64))
+        Input::Liveness { liveness, .. } => {
+            ("liveness", None, liveness.as_ref().map_or(u64::MAX, |liveness| liveness.live.len() as u64))
         }
+        Input::BlocksSearched(result) => {
+            ("searched", None, result.as_ref().map_or(u64::MAX, |result| result.attestations.len() as u64))
+        }
+        Input::Sighted(_) => ("sighted", None, 0),
+        Input::SightingVerified { is_valid, .. } => ("sighting verified", None, u64::from(*is_valid)),
         Input::Priorities { value, .. } => ("priorities", None, first(&value.hash.0)),
         Input::WallTime { ahead_ns } => ("wall time", None, *ahead_ns as u64),
         Input::Brake(stored) => ("brake", None, stored.open().count() as u64),
@@ -186,6 +191,9 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::FastForward(floors) => ("fast forward", None, floors.len() as u64),
         Output::StoreWatermarks(memory) => ("store watermarks", None, memory.seen.len() as u64),
         Output::CheckLiveness(epoch) => ("check liveness", None, epoch.0),
+        Output::SearchBlocks(search) => ("search blocks", None, search.since.0),
+        Output::VerifySighting { evidence, .. } => ("verify sighting", None, evidence.slot.0),
+        Output::StoreUnchecked(validators) => ("store unchecked", None, validators.len() as u64),
         Output::ExchangePriorities { slot, .. } => ("exchange priorities", None, slot.0),
         Output::AnnounceHead(_) => ("announce head", None, 0),
         Output::MeasureClocks => ("measure clocks", None, 0),
@@ -203,6 +211,7 @@ fn name_of_message(message: &PeerMessage) -> &'static str {
         PeerMessage::Status(_) => "status",
         PeerMessage::BeaconNodes(_) => "beacon report",
         PeerMessage::Slashed(_) => "slashings",
+        PeerMessage::Evidence(_) => "evidence",
         PeerMessage::Skip { .. } => "skip",
         PeerMessage::ValueRequest { .. } => "value request",
         PeerMessage::Value { .. } => "value",
@@ -223,6 +232,7 @@ fn shown_message(message: &PeerMessage) -> String {
         PeerMessage::Status(_)
         | PeerMessage::BeaconNodes(_)
         | PeerMessage::Slashed(_)
+        | PeerMessage::Evidence(_)
         | PeerMessage::Value { .. }
         | PeerMessage::BlockRequest { .. }
         | PeerMessage::WholeBlock(_)

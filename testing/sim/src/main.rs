@@ -8,6 +8,7 @@ mod lifecycle_worlds;
 mod pairs;
 mod report;
 mod search;
+mod signer_worlds;
 mod sweep;
 
 use std::process::ExitCode;
@@ -68,6 +69,9 @@ struct Arguments {
     /// Run each world under the old rules and the new, and compare the duties that complete.
     #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "minutes", "ceremonies"])]
     paired: bool,
+    /// Run worlds with long outages and second signers, each with and without the nodes watching the chain.
+    #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "minutes", "ceremonies", "paired", "changes", "lives"])]
+    signers: bool,
     /// Worlds to run at the same time [default: one for each processor].
     #[arg(long, hide_default_value = true, default_value_t = std::thread::available_parallelism().map_or(1, usize::from))]
     threads: usize,
@@ -91,7 +95,7 @@ impl std::str::FromStr for Numbers {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if !arguments.paired {
+    if !arguments.paired && !arguments.signers {
         silence_panics();
     }
     let Arguments { seed: first, seeds, minutes, threads, .. } = arguments;
@@ -105,6 +109,12 @@ fn main() -> ExitCode {
                 arguments.seed..arguments.seed.saturating_add(seeds.unwrap_or(1)),
                 arguments.threads.max(1),
             )
+        }
+        (seeds, _) if arguments.signers => {
+            if arguments.trace {
+                signer_worlds::trace(first);
+            }
+            signer_worlds::sweep(first..first.saturating_add(seeds.unwrap_or(1)), range.threads)
         }
         (None, None) if arguments.ceremonies => ceremonies::one(arguments.seed, arguments.trace),
         _ if arguments.ceremonies => ceremonies::sweep(&range),

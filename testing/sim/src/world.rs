@@ -30,6 +30,7 @@ mod links;
 pub mod network;
 mod observed;
 mod observer;
+mod on_chain;
 mod outputs;
 mod priorities;
 mod queue;
@@ -44,8 +45,9 @@ mod transient_faults;
 mod uplink;
 mod wall_time;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cluster::GroupKey;
 use duty::{
     Assignment, Config, ConsensusMessage, ConsensusRules, Duty, Engine, EngineEvent, Input, Output,
     PartialSet, PeerMemory, PeerWatermarks, Publication, Reason, RequestId, Time, To, WatermarkQueryId,
@@ -79,6 +81,7 @@ pub use self::disk::Disk;
 pub use self::doppelganger::SplitKeys;
 pub use self::endpoints::{EndpointFault, Endpoints};
 pub use self::observer::Observer;
+pub use self::on_chain::OnChain;
 pub use self::rollback::{RollbackCheck, watermarks};
 pub use self::settings::{BeaconSetup, Settings};
 pub use self::shorthand::{attesting, from_signer, head_event, head_slot, index, leader, of_kind, proposing};
@@ -96,6 +99,8 @@ pub struct World {
     pub nodes: Vec<Node>,
     /// The chain, with everyone's duties.
     pub chain: Chain,
+    /// What the chain includes of the validators' messages.
+    pub on_chain: OnChain,
     /// Checks the invariants.
     pub checks: Checker,
     /// The log of all events.
@@ -151,8 +156,10 @@ pub struct Node {
     pub beacon: Beacon,
     /// Its further beacon nodes, and how it uses all of them.
     pub endpoints: Endpoints,
-    /// Whether its disk has the marker of a doppelganger check.
-    pub has_doppelganger_marker: bool,
+    /// The validators that the marker of a doppelganger check on its disk lists.
+    pub unchecked: BTreeSet<GroupKey>,
+    /// How many block searches it has requested.
+    pub searches: u64,
     /// Its brake.
     pub brake: BrakeState,
     /// How its validator client behaves.
@@ -224,6 +231,8 @@ enum Event {
     BlockArrives(usize, usize, Slot),
     /// The nodes look on the chain for a block that they have not published themselves.
     SearchBlock(Slot),
+    /// The nodes check what the slot's block includes.
+    ReadBlock(Slot),
     /// The timer of an engine fires.
     Wake(usize),
     /// A node compares wall time with its clock.
@@ -277,6 +286,7 @@ impl World {
             random: Random::new(settings.seed ^ settings.paired.unwrap_or_default() << 48),
             watch_random: Random::new(settings.seed ^ 0x0bea_c025),
             chain: Chain::new(spec.clone(), &settings, cryptography.clone()),
+            on_chain: OnChain::new(),
             checks: Checker::new(settings.nodes, cryptography.clone()),
             cryptography,
             log: Log::default(),
@@ -380,7 +390,7 @@ impl World {
     /// Starts the node, and its validator client connects.
     pub fn start(&mut self, node: usize) {
         let validator = self.nodes[node].validator();
-        let split_keys = self.settings.split_keys.filter(|_| self.nodes[node].has_doppelganger_marker);
+        let split_keys = self.settings.split_keys.filter(|_| !self.nodes[node].unchecked.is_empty());
         let config = Config {
             spec: self.spec.clone(),
             me: self.peer(node),
@@ -396,9 +406,13 @@ impl World {
             trusts_ledger: self.nodes[node].rollback_check.trusts_ledger,
             doppelganger_epochs: split_keys.map_or(0, |split| split.quiet_epochs),
         };
+        let watches_chain = self.watches_chain(node);
         let it = &mut self.nodes[node];
         it.clock.ahead_ns += std::mem::take(&mut it.wall_ahead_ns);
-        let engine = Engine::new(config, it.clock.local(self.now));
+        let mut engine = Engine::new(config, it.clock.local(self.now)).checking_only(Some(&it.unchecked));
+        if watches_chain {
+            engine = engine.checking_gaps(it.ledger.as_ref().and_then(Ledger::last_attested));
+        }
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
         if let Some(observer) = &mut self.observer {
@@ -459,6 +473,7 @@ impl World {
             Event::Slot(slot) => self.slot_begins(slot),
             Event::BlockArrives(node, position, slot) => self.block_arrives(node, position, slot),
             Event::SearchBlock(slot) => self.search_block(slot),
+            Event::ReadBlock(slot) => self.read_block(slot),
             Event::Wake(node) if self.nodes[node].wake == Some(self.now) => self.step(node, Input::Tick),
             Event::Wake(_) => {}
             Event::CompareWallTime(node) => self.compare_wall_time(node),
@@ -490,6 +505,7 @@ impl World {
     fn slot_begins(&mut self, slot: Slot) {
         self.checks.slot_begins(slot.0);
         self.keep_watermarks();
+        self.chain_begins_slot(slot);
         for node in 0..self.nodes.len() {
             self.node_begins_slot(node);
             self.report_slashings(node);
@@ -531,7 +547,8 @@ impl Node {
             compares_wall_time: false,
             beacon: Beacon::default(),
             endpoints: Endpoints::new(settings.beacon_nodes_of(peer)),
-            has_doppelganger_marker: true,
+            unchecked: keys(settings.validators).collect(),
+            searches: 0,
             client: Client::Honest,
             memory: Memory::default(),
             reads_plurals: Some(true),

@@ -77,8 +77,9 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::Stall => sees_chain && verdict.margin.able >= facts.needed,
         // The count is zero unless a healthy beacon node has reported one.
         Subject::Finality => facts.epochs_without_finality > 0,
-        Subject::Degradation(Degradation::Liveness) => {
-            facts.ruled_out.contains(&subject) && !facts.degradations.contains_key(&Degradation::Liveness)
+        Subject::Degradation(Degradation::BlockSearch) => {
+            let is_tested = facts.ruled_out.contains(&subject) || facts.nodes[facts.me].age == Age::Settled;
+            is_tested && !facts.degradations.contains_key(&Degradation::BlockSearch)
         }
         Subject::Degradation(Degradation::Events(position)) => {
             facts.beacon_nodes.get(position).is_none_or(|(_, condition)| *condition != Condition::Down)

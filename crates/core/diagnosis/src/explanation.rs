@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cluster::GroupKey;
 use cluster::words::count;
 use duty::StartCheck;
+use duty::{BrakeCauses, GapWait};
 use eth::ValidatorIndex;
 use qbft::PeerIndex;
 use reconfiguration::lifecycle::PeerLock;
@@ -22,6 +23,9 @@ const NAMED: usize = 3;
 /// The explanation shown while a node restored from a backup is waiting to sign.
 pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup and will not sign until it has confirmed that the cluster still uses its key shares";
 
+/// The maximum number of characters of a beacon node's response that a finding quotes.
+pub(crate) const MAX_QUOTED_CHARS: usize = 200;
+
 /// Returns the text of `/readyz`: the specific cause and advice if they are known, and otherwise the readiness state's fixed text. Other
 /// programs match on those fixed texts.
 pub fn readiness_text(facts: &Facts) -> String {
@@ -34,7 +38,7 @@ pub fn readiness_text(facts: &Facts) -> String {
 /// Returns the most specific known reason why the node is not ready, and the next step.
 pub fn explain(facts: &Facts) -> Advice {
     // The usual advice for a wait is to keep the node running, which would not end this one.
-    let endless_wait = facts.wait.and_then(|_| liveness_rejected(facts));
+    let endless_wait = facts.wait.and_then(|_| search_failure(facts));
     endless_wait
         .or_else(|| details(facts))
         .or_else(|| failing_beacon_node(facts))
@@ -46,17 +50,18 @@ pub fn in_general(readiness: Readiness) -> Advice {
     Advice::new(readiness.cause(), Step::BecomeReady(readiness))
 }
 
-/// Returns advice for the operator if the doppelganger check is stuck because every synced beacon node rejects validator liveness requests.
+/// Returns advice for the operator if no synced beacon node serves the block search.
 ///
 /// Returns `None` otherwise. Also returns `None` while the beacon nodes are down, syncing or far behind, because that is then the real
 /// problem.
-pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
-    let response =
-        facts.degradations.get(&Degradation::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
-    let cause = format!(
-        "the doppelganger check needs liveness requests, and every synced beacon node rejects them ({response})"
-    );
-    Some(Advice::new(cause, Step::EnableLiveness))
+pub(crate) fn search_failure(facts: &Facts) -> Option<Advice> {
+    let error = facts
+        .degradations
+        .get(&Degradation::BlockSearch)
+        .filter(|_| !facts.readiness.blames_beacon_node())?;
+    let cause =
+        format!("no beacon node serves the recent blocks and committees ({error:.MAX_QUOTED_CHARS$})");
+    Some(Advice::new(cause, Step::AllowBlockSearch))
 }
 
 fn details(facts: &Facts) -> Option<Advice> {
@@ -65,7 +70,8 @@ fn details(facts: &Facts) -> Option<Advice> {
     }
     Some(match facts.blocker.as_ref()? {
         Blocker::KeystoresLocked => keystores_locked(),
-        Blocker::Brake(slashed) => brake(slashed),
+        Blocker::Brake(causes) => brake(causes),
+        Blocker::Gap(wait) => gap(*wait),
         Blocker::RollbackCheck(check) => rollback_check(check),
         Blocker::Unsigned(by_signer) => unsigned(by_signer),
         Blocker::RestoredShares(_) if facts.wait.is_some() => Advice::new(
@@ -116,8 +122,38 @@ pub fn keystores_locked() -> Advice {
     )
 }
 
-/// Explains which slashed validators made this node stop signing for all validators (the slashing brake), and how to resume signing.
-pub fn brake(validators: &[ValidatorIndex]) -> Advice {
+/// Explains why a node that has not attested for two epochs is not signing yet, and when it will.
+pub fn gap(wait: GapWait) -> Advice {
+    match wait {
+        GapWait::Attested { epoch, until } => Advice::new(
+            format!(
+                "the validators attested without this node in epoch {epoch}, and too few peers are signing to rule out a second signer"
+            ),
+            format!(
+                "make sure that no other client or copy of this cluster is running. Unless they attest again, signing starts in epoch {until}"
+            ),
+        ),
+        GapWait::Unsearched { until } => Advice::new(
+            "this node has not attested for two epochs, and no beacon node has served the latest blocks to rule out a second signer",
+            format!("run `phalanx check`. Signing starts in epoch {until} at the latest"),
+        ),
+    }
+}
+
+/// Explains what made this node stop signing for all validators (the slashing brake), and how to resume signing.
+pub fn brake(causes: &BrakeCauses) -> Advice {
+    match causes.evidence.last() {
+        Some(evidence) if causes.slashed.is_empty() => Advice::new(
+            format!(
+                "the chain has {evidence}, so this node has stopped signing attestations and blocks for all validators"
+            ),
+            Step::ReleaseBrake("--second-signer".to_owned()),
+        ),
+        _ => slashing(&causes.slashed),
+    }
+}
+
+fn slashing(validators: &[ValidatorIndex]) -> Advice {
     let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
     let (who, argument) = match validators.len() {
         1 => (format!("validator {} has", named.concat()), named.concat()),
@@ -128,7 +164,7 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
         format!(
             "{who} been slashed, so this node has stopped signing attestations and blocks for all validators"
         ),
-        Step::ReleaseBrake(argument),
+        Step::ReleaseBrake(format!("--slashed {argument}")),
     )
 }
 

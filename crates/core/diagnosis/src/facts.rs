@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::{GroupKey, OperatorName};
 use duty::beacon_nodes::Condition;
-use duty::{DutyKind, Reason, StartCheck};
-use eth::{Difference, Epoch, Slot, ValidatorIndex};
+use duty::{BrakeCauses, DutyKind, Evidence, GapWait, Reason, StartCheck};
+use eth::{Difference, Epoch, Slot};
 use qbft::PeerIndex;
 pub use reconfiguration::BackupNeed;
 use reconfiguration::lifecycle::PeerLock;
@@ -83,6 +83,8 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The ongoing problems that can exist while all duties still succeed, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
+    /// This node's latest proof of a second signer.
+    pub evidence: Option<Evidence>,
     /// The problems that this node has checked for since startup and not found, such as a second node running with its key, or a beacon
     /// node rejecting builder registrations.
     ///
@@ -235,8 +237,10 @@ pub struct Failure {
 pub enum Blocker {
     /// None of the node's keystores can be decrypted.
     KeystoresLocked,
-    /// These validators were slashed, so the node has stopped signing for all validators (the slashing brake).
-    Brake(Vec<ValidatorIndex>),
+    /// The node has stopped signing for all validators (the slashing brake).
+    Brake(BrakeCauses),
+    /// The node has not attested for two epochs, and cannot rule out a second signer yet.
+    Gap(GapWait),
     /// Peers have not yet confirmed that the node's slashing protection database is up to date. In this rollback check, they report the
     /// highest epochs and slot that they have seen the node sign, and the node compares those with its database.
     RollbackCheck(StartCheck),

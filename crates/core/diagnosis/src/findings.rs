@@ -42,7 +42,7 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     problems.extend(own_node::outdated_lock(facts));
     problems.extend(peers::standstill(facts, nodes));
     problems.extend(own_node::not_ready(facts, nodes));
-    problems.extend(beacon_nodes::liveness(facts, nodes));
+    problems.extend(beacon_nodes::block_search(facts, nodes));
     problems.extend(beacon_nodes::split(facts));
     problems.extend(beacon_nodes::two_client_rule(facts));
     problems.extend(risks::disk(facts));

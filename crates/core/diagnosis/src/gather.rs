@@ -89,6 +89,7 @@ impl Facts {
             epoch,
             me,
             needed,
+            evidence: observed.evidence,
             wait: moment.wait(readiness, operators.len(), needed),
             nodes: (0..=u8::MAX)
                 .zip(operators)
@@ -255,9 +256,12 @@ impl Moment<'_> {
         match readiness {
             Readiness::KeysMissing if observed.is_locked_out() => Some(Blocker::KeystoresLocked),
             Readiness::Brake => Some(Blocker::Brake(observed.brake.clone())),
-            Readiness::DoppelgangerCheck if observed.is_restored => {
+            Readiness::DoppelgangerCheck
+                if observed.is_restored && observed.is_checking_for_doppelgangers =>
+            {
                 Some(Blocker::RestoredShares(observed.unconfirming_peers.clone()))
             }
+            Readiness::DoppelgangerCheck => observed.gap_wait.map(Blocker::Gap),
             Readiness::LedgerUnwitnessed => observed.start_check.map(Blocker::RollbackCheck),
             Readiness::KeysMissing | Readiness::ValidatorClientSilent => {
                 let unsigned = observed.unsigned(self.now, self.spec);

@@ -22,7 +22,7 @@ use std::time::Duration;
 use cluster::GroupKey;
 use duty::beacon_nodes::Overview;
 use duty::{ClusterProtocol, Reason, StartCheck, Time};
-use eth::{Epoch, ValidatorIndex};
+use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::lifecycle::PeerLock;
 
@@ -158,8 +158,11 @@ pub struct Observations {
     pub is_ledger_closed: bool,
     /// True while the node is still checking whether another client signs with its validators' keys.
     pub is_checking_for_doppelgangers: bool,
-    /// The slashed validators that made this node stop signing for all validators (the slashing brake).
-    pub(crate) brake: Vec<ValidatorIndex>,
+    /// What has made this node stop signing for all validators (the slashing brake).
+    pub(crate) brake: duty::BrakeCauses,
+    /// This node's latest proof of a second signer.
+    pub(crate) evidence: Option<duty::Evidence>,
+    pub(crate) gap_wait: Option<duty::GapWait>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
     /// The current problems that would not show up as missed duties, such as a second node running with this node's key.

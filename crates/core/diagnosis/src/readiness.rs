@@ -88,13 +88,13 @@ impl Readiness {
                 "the beacon node is not returning all duties for the current epoch, so some are being missed"
             }
             Readiness::DoppelgangerCheck => {
-                "the doppelganger check is making sure that no other client is still attesting with the split keys"
+                "the doppelganger check is making sure that no other client is still attesting with these keys"
             }
             Readiness::SharesPending => {
                 "this node's key shares are not active yet; it will start signing when they are"
             }
             Readiness::Brake => {
-                "a validator in this cluster has been slashed, so this node has stopped signing attestations and blocks"
+                "a validator in this cluster has been slashed or has a second signer, so this node has stopped signing attestations and blocks"
             }
             Readiness::SharesExpired => {
                 "this node's key shares have expired, or its peers are using different ones"

@@ -15,9 +15,8 @@ pub enum Degradation {
     Registrations,
     /// The beacon node with this index imports blocks, but its events for them do not arrive.
     Events(usize),
-    /// All synced beacon nodes reject requests to `/eth/v1/validator/liveness`. The doppelganger check uses these to detect another client
-    /// signing with the validators' keys.
-    Liveness,
+    /// No synced beacon node serves the requests with which the node searches recent blocks for a second signer.
+    BlockSearch,
 }
 
 /// An ongoing problem that needs its own warning, because it would not show up as missed duties. The variants are ordered by how much they
@@ -28,8 +27,8 @@ pub enum Degradation {
 pub enum Risk {
     /// The doppelganger check found another client attesting with the validators' full, unsplit keys.
     OtherClient,
-    /// One of the cluster's validators has a block on chain, but the cluster never agreed on that block.
-    ForeignBlock,
+    /// This node has proof of a second signer, but too few peers report it to engage the brake. Charon nodes never do.
+    SecondSigner,
     /// A second node is running with this node's identity key. Only the older of the two nodes reports this risk. The newer one reports
     /// that it is not ready.
     SecondNode,
@@ -54,7 +53,7 @@ pub enum Risk {
 /// separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredFile {
-    /// The record of the slashed validators that made the node stop signing for all validators (the slashing brake).
+    /// The record of what made the node stop signing for all validators (the slashing brake).
     Brake,
     /// The file that records the highest attestation epochs and block slot that each peer has signed for each validator. It is written
     /// every epoch, so these writes double as a regular check that the data directory is writable.

@@ -60,8 +60,8 @@ pub enum Step {
     /// Check the beacon node and its peer count, because messages that it accepted were not included on chain. It may be too poorly
     /// connected to broadcast them.
     ConnectBeaconNode,
-    /// Enable liveness tracking on a beacon node, so that it serves `/eth/v1/validator/liveness` for the doppelganger check.
-    EnableLiveness,
+    /// Let a beacon node serve the requests of the block search.
+    AllowBlockSearch,
     /// Find out why a beacon node fails to build blocks.
     RepairBuilding,
     /// Find out why a beacon node builds blocks slowly.
@@ -167,9 +167,9 @@ impl fmt::Display for Step {
                 "Check the beacon node's peer count and bandwidth, and how long its execution client takes to process a block."
             }
             Step::ConnectBeaconNode => "Check the beacon node and its peer count.",
-            Step::EnableLiveness => {
-                "Enable liveness tracking on a beacon node (Teku: --beacon-liveness-tracking-enabled, Grandine: --track-liveness), and \
-                 allow /eth/v1/validator/liveness in any proxy."
+            Step::AllowBlockSearch => {
+                "Allow requests for blocks, headers, committees and the previous epoch's attester duties in any proxy, or add another \
+                 beacon node."
             }
             Step::RepairBuilding => {
                 "Look for the error in the logs of that beacon node and its execution client."
@@ -215,9 +215,9 @@ impl fmt::Display for Step {
                 "Keep all nodes running, and postpone restarts and cluster changes until the chain finalizes. See \
                  docs/operate/chain-splits.md."
             }
-            Step::ReleaseBrake(validators) => &format!(
+            Step::ReleaseBrake(arguments) => &format!(
                 "work with the other operators to find what else is signing with these keys, and stop it. Only then should each \
-                 operator run `phalanx slashing resume --slashed {validators}`"
+                 operator run `phalanx slashing resume {arguments}`"
             ),
             Step::ReadReport => "Run `phalanx report` to see the cause of each loss.",
             Step::BecomeReady(readiness) => readiness.step(),

@@ -1,49 +1,35 @@
-//! The brake: once one of the cluster's validators is slashed, the node stops all duties until its operator has investigated. Exits still
-//! work.
+//! The brake: after a slashing, or on evidence of a second signer, the node stops all duties until its operator has investigated. Exits
+//! still work.
 //!
-//! Whatever got one validator slashed probably has the other validators' keys too, and their duties are due within the epoch.
+//! Whatever has one validator's key probably has the other validators' keys too, and their duties are due within the epoch.
+
+mod evidence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eth::ValidatorIndex;
+use eth::{Slot, ValidatorIndex};
 use qbft::{PeerIndex, Time};
+use slashing::{BrakeRecord, Evidence};
+
+use self::evidence::EvidenceTally;
+pub use self::evidence::{EvidenceReport, MOST_REPORTED_EVIDENCE};
 
 /// The maximum number of slashed validators in a report to peers. Truncating the report is safe, because one confirmed slashing is enough
 /// to make a node stop the duties of all validators.
 pub const MOST_REPORTED_SLASHINGS: usize = 64;
 
-/// How long a peer's report that some of the cluster's validators were slashed stays valid. The peer resends the report every second, and
-/// withdraws it by no longer sending it.
+/// How long a peer's report of slashings or evidence stays valid. The peer resends the report every second, and withdraws it by no longer
+/// sending it.
 const REPORT_LIFETIME_MS: i64 = 10_000;
 
-/// The persistent state of the brake, which stops all duties after a slashing. Duties resume once the operator has acknowledged every
-/// slashed validator with `phalanx slashing resume`. Validators are never removed from `slashed` or `acknowledged`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BrakeRecord {
-    /// The slashed validators that have made this node stop the duties of all validators. Whatever got them slashed probably has the other
-    /// validators' keys too.
-    pub slashed: BTreeSet<ValidatorIndex>,
-    /// The slashed validators that the operator has acknowledged so that the node can resume its duties. Their slashings no longer stop
-    /// this node.
-    pub acknowledged: BTreeSet<ValidatorIndex>,
-}
-
-impl BrakeRecord {
-    /// Returns the slashed validators that the operator has not acknowledged. While there are any, the brake stays engaged and the node
-    /// performs no duties.
-    pub fn open(&self) -> impl Iterator<Item = ValidatorIndex> {
-        self.slashed.difference(&self.acknowledged).copied()
-    }
-}
-
-/// Stops this node's duties once enough operators report that the same validator was slashed. This protects the other validators, because
-/// whatever got one slashed probably has their keys too.
+/// Stops this node's duties once enough operators report the same slashed validator, or the same evidence of a second signer.
 #[derive(Debug)]
 pub struct Brake {
     record: BrakeRecord,
     is_engaged: bool,
     /// How many operators must report the same validator as slashed before this node stops its duties.
     needed: usize,
+    quorum: usize,
     /// The cluster's validators that this node's own beacon nodes show as slashed. The node stops its duties once enough operators report
     /// the same validator, and this set counts as the local operator's report.
     ///
@@ -52,6 +38,7 @@ pub struct Brake {
     seen: BTreeSet<ValidatorIndex>,
     /// Each peer's latest report of slashed validators, and when the report arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
+    evidence: EvidenceTally,
 }
 
 impl Brake {
@@ -64,18 +51,19 @@ impl Brake {
             record: BrakeRecord::default(),
             is_engaged: false,
             needed: (qbft::faults(peers) + 1).max(2).min(peers),
+            quorum: qbft::quorum(peers),
             seen: BTreeSet::new(),
             reports: BTreeMap::new(),
+            evidence: EvidenceTally::default(),
         }
     }
 
-    /// Returns true if the node has stopped its duties because of a slashing that the operator has not acknowledged.
+    /// Returns true if the node has stopped its duties for a cause that the operator has not acknowledged.
     pub fn is_engaged(&self) -> bool {
         self.is_engaged
     }
 
-    /// Returns the state that the node must persist: the slashed validators that have made it stop its duties, and those whose slashing the
-    /// operator has acknowledged.
+    /// Returns the state that the node must persist.
     pub fn record(&self) -> &BrakeRecord {
         &self.record
     }
@@ -101,14 +89,71 @@ impl Brake {
             .collect()
     }
 
-    /// Merges in the state loaded from disk: which validators were slashed, and which slashings the operator has acknowledged. Duties stay
-    /// stopped while any slashing is unacknowledged. Returns true if `stored` had anything new.
+    /// Merges in the state loaded from disk. Returns true if `stored` had anything new.
     pub fn remember(&mut self, stored: BrakeRecord) -> bool {
-        let before = self.size();
-        self.record.slashed.extend(stored.slashed);
-        self.record.acknowledged.extend(stored.acknowledged);
-        self.is_engaged = self.record.open().next().is_some();
-        self.size() > before
+        let before = self.record.clone();
+        self.record.merge(stored);
+        self.is_engaged = self.record.is_engaged();
+        if let Some(slot) = self.record.acknowledged_until {
+            self.evidence.forget_until(slot);
+        }
+        self.record != before
+    }
+
+    /// Whether this evidence is new, and could still engage the brake.
+    pub(crate) fn needs(&self, evidence: &Evidence) -> bool {
+        self.record.open_evidence().next().is_none()
+            && !self.record.acknowledges(evidence.slot)
+            && !self.evidence.seen().contains(evidence)
+    }
+
+    /// Returns the evidence to report to peers.
+    pub(crate) fn evidence_report(&self) -> EvidenceReport {
+        EvidenceReport {
+            seen: self.evidence.seen().clone(),
+            confirmed: self.record.open_evidence().collect(),
+        }
+    }
+
+    /// Adds evidence that this node has verified. Returns true if the record has changed, and so must be saved.
+    pub(crate) fn see_evidence(&mut self, evidence: Evidence, now: Time) -> bool {
+        if !self.record.acknowledges(evidence.slot) {
+            self.evidence.see(evidence);
+        }
+        self.engage_on_evidence(now)
+    }
+
+    /// Replaces the evidence that `peer` reports. Returns true if the record has changed, and so must be saved.
+    pub(crate) fn record_evidence_report(
+        &mut self,
+        peer: PeerIndex,
+        report: EvidenceReport,
+        now: Time,
+    ) -> bool {
+        self.evidence.record_report(peer, report, now);
+        self.engage_on_evidence(now)
+    }
+
+    /// Stops reporting this node's own evidence up to `slot`, unless it has engaged the brake.
+    pub(crate) fn forget_evidence_until(&mut self, slot: Slot) {
+        self.evidence.forget_until(slot);
+    }
+
+    fn engage_on_evidence(&mut self, now: Time) -> bool {
+        if self.record.open_evidence().next().is_some() {
+            return false;
+        }
+
+        let confirmed = self.evidence.confirmed(self.needed, self.quorum, now).into_iter().rev();
+        let open = confirmed.filter(|evidence| !self.record.acknowledges(evidence.slot));
+        let open: BTreeSet<Evidence> = open.take(MOST_REPORTED_EVIDENCE).collect();
+        if open.is_empty() {
+            return false;
+        }
+
+        self.record.evidence = open;
+        self.is_engaged = true;
+        true
     }
 
     /// Replaces the set of validators that this node's beacon nodes show as slashed. This node stops its duties if enough peers also report

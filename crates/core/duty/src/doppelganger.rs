@@ -1,15 +1,15 @@
 //! Doppelganger protection: checks that no other client is still attesting with keys that were split for the cluster.
 //!
-//! This node's slashing protection database cannot see such a client. So the node signs no attestations or blocks until its beacon node has
-//! seen no attestation from the validators for several consecutive epochs.
+//! This node's slashing protection database cannot see such a client. So the node signs for a validator only after that validator has been
+//! active, but has not attested, for several consecutive epochs.
 //!
-//! The check also ends when f + 1 peers sign attestations, where f is the number of faulty nodes tolerated. One of them is honest, so it
-//! has passed or disabled its own check. The cluster's own attestations then appear on chain, so this node would otherwise wait forever.
+//! A validator also passes when f + 1 peers sign for it, where f is the number of faulty nodes tolerated. One of them is honest, so it has
+//! passed or disabled its own check. The cluster's own attestations then appear on chain, so this node would otherwise wait forever.
 //!
 //! # After a restore from backup
 //!
-//! A restored node also runs the check, because its key shares may be outdated. If the cluster has replaced them since the backup, the node
-//! does not know that it must stop signing with them.
+//! A restored node signs for no validator at first, because its key shares may be outdated. If the cluster has replaced them since the
+//! backup, the node does not know that it must stop signing with them.
 //!
 //! Here f + 1 signing peers are not enough, because honest peers may have the same outdated shares. The node needs verified signatures from
 //! a threshold of peers. That many can already sign without it, so joining them adds no risk.
@@ -37,156 +37,214 @@ pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
     matches!(kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation)
 }
 
-/// The state of a doppelganger check in progress. It blocks signing until no other client appears to be using the validators' keys.
+/// The state of a doppelganger check in progress.
 #[derive(Debug)]
 pub struct DoppelgangerCheck {
-    /// How many consecutive epochs must pass with no attestation from any of the cluster's validators before this node may sign.
+    /// How many consecutive quiet epochs a validator needs.
     needed_epochs: u64,
-    quiet_epochs: u64,
-    /// The epoch to check next.
+    /// The epoch to assess next.
     next: Epoch,
-    /// Whether a liveness request to the beacon node is in flight. The request asks which validators were active in the epoch that is being
-    /// checked.
-    is_requested: bool,
-    /// The validators for which another client has attested.
+    /// Set while the liveness request for that epoch is in flight. Says whether the block search has covered the epoch.
+    requested: Option<bool>,
+    /// The validators that have not passed yet.
+    unchecked: BTreeMap<GroupKey, Unchecked>,
+    /// The validators that the block search has found since the last assessment.
     found: BTreeSet<GroupKey>,
+    restore: Option<RestoreWait>,
+    has_signing_peers: bool,
+}
+
+#[derive(Debug)]
+struct Unchecked {
+    /// The first epoch of the current run of quiet epochs.
+    quiet_from: Epoch,
+    is_found: bool,
+    /// Whether the validator was still awaiting activation at the last assessment.
+    is_inactive: bool,
     signing_peers: BTreeSet<PeerIndex>,
-    /// Whether the node was restored from a backup.
-    pub(crate) is_restored: bool,
-    /// For each peer, the latest slot in which one of its partial attestation signatures was picked for verification. This limits the work
-    /// to one signature per peer and slot.
-    ///
-    /// A node restored from a backup verifies such samples against the public key shares in its cluster lock. A valid signature shows that
-    /// the peer still uses the same set of key shares as the backup.
-    sampled: BTreeMap<PeerIndex, Slot>,
-    /// For each peer, the latest epoch in which it sent a partial signature that is valid under this node's cluster lock.
-    ///
-    /// Used only after a restore from backup. The cluster may have replaced its key shares since the backup, so the doppelganger check also
-    /// keeps the node from signing with outdated shares. The check ends once a signing threshold of peers have sent valid signatures in the
-    /// same epoch.
+}
+
+/// The wait of a restored node.
+#[derive(Debug)]
+struct RestoreWait {
+    quiet_from: Epoch,
+    /// For each peer, the latest epoch in which it sent a partial attestation signature that is valid under this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers that may be about to switch to new key shares. Their signatures do not count towards ending the doppelganger check after a
-    /// restore from backup.
-    ///
-    /// A restored node takes its peers' signatures as evidence that its own key shares are still in use. But its backup has no record of a
-    /// coming switch. If the node trusted a peer that then switched, the node would carry on signing with the old shares.
+    /// The peers that may be about to switch to new key shares.
     doubted: BTreeSet<PeerIndex>,
+}
+
+/// What a synced beacon node reports about the cluster's validators in one epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Liveness {
+    /// The validators that the liveness API shows as live. Unlike blocks, that API includes gossip. Empty if no beacon node serves it.
+    pub live: BTreeSet<GroupKey>,
+    /// The validators that had not been activated yet, so that no client could have attested for them.
+    pub inactive: BTreeSet<GroupKey>,
 }
 
 /// Why the doppelganger check has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DoppelgangerEnd {
-    /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
+    /// The validators have not attested for the required number of consecutive epochs.
     Quiet,
-    /// Enough peers are already signing attestations. The cluster's own attestations now appear on chain, so waiting for an epoch without
-    /// attestations would take forever.
-    ///
-    /// Normally f + 1 peers are enough, where f is the number of faulty nodes tolerated. At least one of them is honest. So either that
-    /// peer has passed its own doppelganger check, or its operator has chosen to sign without one.
-    ///
-    /// A node restored from a backup needs as many peers as the signing threshold. A smaller group could be using the same outdated key
-    /// shares as the restored node.
+    /// Enough peers are already signing: f + 1, or a threshold after a restore from backup.
     PeersSign,
 }
 
 impl DoppelgangerCheck {
-    /// Starts a check, or returns `None` if `epochs` is zero. Only full epochs after `now` count.
-    pub fn begin(epochs: u64, now: Time, window: &Window) -> Option<DoppelgangerCheck> {
+    /// Starts a check of these validators, or returns `None` if `epochs` is zero. Only full epochs after `now` count.
+    pub fn begin(
+        epochs: u64,
+        validators: impl IntoIterator<Item = GroupKey>,
+        now: Time,
+        window: &Window,
+    ) -> Option<DoppelgangerCheck> {
         if epochs == 0 {
             return None;
         }
-        let current = window.spec().epoch_of(window.slot_at(now));
+
+        let next = after(window.spec().epoch_of(window.slot_at(now)));
+        let unchecked = |key| {
+            let signing_peers = BTreeSet::new();
+            (key, Unchecked { quiet_from: next, is_found: false, is_inactive: false, signing_peers })
+        };
         Some(DoppelgangerCheck {
             needed_epochs: epochs,
-            quiet_epochs: 0,
-            next: Epoch(current.0.saturating_add(1)),
-            is_requested: false,
+            next,
+            requested: None,
+            unchecked: validators.into_iter().map(unchecked).collect(),
             found: BTreeSet::new(),
-            signing_peers: BTreeSet::new(),
-            is_restored: false,
-            sampled: BTreeMap::new(),
-            verified: BTreeMap::new(),
-            doubted: BTreeSet::new(),
+            restore: None,
+            has_signing_peers: false,
         })
     }
 
-    /// Returns the epoch whose liveness should be requested now, if any, and marks it as requested. An epoch's last attestations are
-    /// included in the first slot of the next epoch, so the request waits until that slot is over.
-    pub fn take_due(&mut self, now: Time, window: &Window) -> Option<Epoch> {
-        let following = window.spec().first_slot(Epoch(self.next.0.saturating_add(1)));
-        let is_due = !self.is_requested && now >= window.slot_start(Slot(following.0.saturating_add(1)));
-        if !is_due {
-            return None;
-        }
-        self.is_requested = true;
-        Some(self.next)
+    /// Adds the wait of a restored node, which holds back all validators.
+    pub fn wait_after_restore(&mut self) {
+        self.restore =
+            Some(RestoreWait { quiet_from: self.next, verified: BTreeMap::new(), doubted: BTreeSet::new() });
+    }
+
+    /// Lets all validators pass that are not in `unchecked`.
+    pub(crate) fn limit_to(&mut self, unchecked: &BTreeSet<GroupKey>) {
+        self.unchecked.retain(|key, _| unchecked.contains(key));
+    }
+
+    /// Whether the node may sign for all validators.
+    pub fn is_over(&self) -> bool {
+        self.unchecked.is_empty() && self.restore.is_none()
+    }
+
+    pub(crate) fn is_restored(&self) -> bool {
+        self.restore.is_some()
+    }
+
+    /// Whether the node must not sign for this validator yet.
+    pub(crate) fn holds(&self, key: &GroupKey) -> bool {
+        self.is_restored() || self.unchecked.contains_key(key)
+    }
+
+    pub(crate) fn unchecked(&self) -> impl ExactSizeIterator<Item = GroupKey> {
+        self.unchecked.keys().copied()
+    }
+
+    /// Whether f + 1 peers have been seen signing for some validator, so that they will probably sign for the others too.
+    pub(crate) fn has_signing_peers(&self) -> bool {
+        self.has_signing_peers
+    }
+
+    /// Whether every remaining validator was still awaiting activation at the last assessment.
+    pub(crate) fn awaits_activation(&self) -> bool {
+        !self.is_restored() && self.unchecked.values().all(|validator| validator.is_inactive)
+    }
+
+    /// Returns the epoch to assess next, if it is over. An epoch's last attestations are included in the first slot of the next epoch, so
+    /// that slot must be over too.
+    pub fn due(&self, now: Time, window: &Window) -> Option<Epoch> {
+        let following = window.spec().first_slot(after(self.next));
+        let is_due = now >= window.slot_start(Slot(following.0.saturating_add(1)));
+        (is_due && self.requested.is_none()).then_some(self.next)
+    }
+
+    /// Records that the liveness of the due epoch has been requested. The epoch can count as quiet only if `is_searched`.
+    pub fn note_request(&mut self, is_searched: bool) {
+        self.requested = Some(is_searched);
     }
 
     /// Whether the liveness of this epoch has been requested and not reported yet.
     pub(crate) fn awaits(&self, epoch: Epoch) -> bool {
-        self.is_requested && epoch == self.next
+        self.requested.is_some() && epoch == self.next
     }
 
-    /// Records `live`, the validators that attested in the epoch whose liveness was last requested. Pass `None` if the beacon node could
-    /// not tell.
-    ///
-    /// Returns true if the doppelganger check is over, because enough consecutive epochs had no attestations. An epoch reported as `None`
-    /// restarts that count, as does an epoch with attestations.
-    pub fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
-        self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
-        self.found.extend(live.into_iter().flatten());
-        self.next = Epoch(self.next.0.saturating_add(1));
-        self.is_requested = false;
-        self.quiet_epochs >= self.needed_epochs
-    }
-
-    /// Records that `peer` has sent partial attestation signatures. Returns true if that ends the doppelganger check.
-    ///
-    /// The check ends once more than `faults` peers are signing, where `faults` is the number of faulty nodes tolerated. One of those peers
-    /// is honest and runs the same validators, so this node can rely on that peer's check.
-    ///
-    /// Always returns false after a restore from backup, because a resharing may have made the restored key shares obsolete. Only verified
-    /// signatures count in that case, through `note_verified_peer`.
-    pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, faults: usize) -> bool {
-        self.signing_peers.insert(peer);
-        !self.is_restored && self.signing_peers.len() > faults
-    }
-
-    /// Whether to use this peer's partial attestation signature for `slot` to test that the peer and this node have key shares from the
-    /// same cluster lock. The test is separate from the normal verification of signatures.
-    ///
-    /// Only a node restored from a backup runs the test, because the cluster may have replaced its shares since the backup. To limit the
-    /// work, this returns true at most once per peer and slot.
-    pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
-        let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
-        if is_due {
-            self.sampled.insert(peer, slot);
+    /// Records that a block includes this validator's attestation for `epoch`.
+    pub(crate) fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
+        let validator = self.unchecked.get_mut(&key).map(|validator| &mut validator.quiet_from);
+        let restore = self.restore.as_mut().map(|restore| &mut restore.quiet_from);
+        for quiet_from in validator.into_iter().chain(restore) {
+            // An earlier attestation changes nothing, and may be from a client that was stopped before the check began.
+            if epoch >= *quiet_from {
+                *quiet_from = after(epoch);
+                self.found.insert(key);
+            }
         }
-        is_due
     }
 
-    /// Records that `peer` sent a partial attestation signature in `epoch` that is valid under this node's cluster lock. Returns true if
-    /// that ends the doppelganger check.
-    ///
-    /// After a restore from backup, the check keeps this node from signing with key shares that the cluster has replaced. The check ends
-    /// once `threshold` peers have sent valid signatures in the same epoch. Those peers can already sign for the validators on their own,
-    /// so joining them adds no risk.
-    ///
-    /// Peers passed to `doubt_peers` are not counted, because they may be about to switch to new shares.
-    pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
-        self.verified.insert(peer, epoch);
-        let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
-        signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
+    /// Assesses the requested epoch, and lets the validators pass that have been quiet for long enough. An epoch is not quiet if it was not
+    /// searched, or if `liveness` is unknown. Returns the waiting validators that were found attesting.
+    pub fn assess(&mut self, liveness: Option<&Liveness>) -> BTreeSet<GroupKey> {
+        let is_known = self.requested.take() == Some(true) && liveness.is_some();
+        let none = Liveness::default();
+        let Liveness { live, inactive } = liveness.unwrap_or(&none);
+        self.next = after(self.next);
+
+        let mut found = std::mem::take(&mut self.found);
+        found.extend(live);
+        found.retain(|key| self.holds(key));
+
+        let (next, needed_epochs) = (self.next, self.needed_epochs);
+        let passes = |quiet_from: &mut Epoch, is_quiet: bool| {
+            if !is_quiet {
+                *quiet_from = next.max(*quiet_from);
+            }
+            next.0 >= quiet_from.0.saturating_add(needed_epochs)
+        };
+        self.restore.take_if(|restore| passes(&mut restore.quiet_from, is_known && live.is_empty()));
+        self.unchecked.retain(|key, validator| {
+            validator.is_found |= found.contains(key);
+            validator.is_inactive = inactive.contains(key);
+            !passes(&mut validator.quiet_from, is_known && !validator.is_inactive && !live.contains(key))
+        });
+        found
     }
 
-    /// Sets the peers whose signatures cannot end the check after a restore from backup. Pass each peer that has scheduled a switch to new
-    /// key shares, or has not reported its cluster lock.
-    ///
-    /// A restored node may have outdated key shares. So it normally waits until it sees enough peers sign with the same set of shares. A
-    /// peer that is about to switch is misleading evidence: the peer will soon stop using the old shares, but the restored node would carry
-    /// on.
+    /// Records that `peer` has sent a partial signature that a node in its own check would have held back. The validator passes once more
+    /// than `faults` peers have done so.
+    pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, key: &GroupKey, faults: usize) {
+        let Some(validator) = self.unchecked.get_mut(key) else { return };
+        validator.signing_peers.insert(peer);
+        if validator.signing_peers.len() > faults {
+            self.unchecked.remove(key);
+            self.has_signing_peers = true;
+        }
+    }
+
+    /// Records that `peer` sent a partial attestation signature in `epoch` that is valid under this node's cluster lock. A restored node's
+    /// wait ends once `threshold` peers that it does not doubt have done so in the same epoch.
+    pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) {
+        self.restore.take_if(|restore| {
+            restore.verified.insert(peer, epoch);
+            let signers = restore.verified.iter().filter(|(_, signed)| **signed == epoch);
+            signers.filter(|(peer, _)| !restore.doubted.contains(peer)).count() >= threshold
+        });
+    }
+
+    /// Sets the peers whose signatures cannot end a restored node's wait. Pass each peer that has scheduled a switch to new key shares, or
+    /// has not reported its cluster lock.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
-        self.doubted = peers;
+        if let Some(restore) = &mut self.restore {
+            restore.doubted = peers;
+        }
     }
 
     /// Returns the `Reason` to report for a duty that the doppelganger check holds back.
@@ -194,12 +252,17 @@ impl DoppelgangerCheck {
     /// The check has no `Reason` of its own, so it borrows one from slashing protection. That is `LedgerUnwitnessed` ("the slashing DB may
     /// be an outdated copy") after a restore from backup, and `LedgerRefused` otherwise.
     pub(crate) fn reason(&self) -> Reason {
-        if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
+        if self.is_restored() { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }
 
     /// Returns why validator `key` may not sign while the doppelganger check runs. That is `SignedElsewhere` if another client was seen
     /// attesting for `key`, and `DoppelgangerCheck` for every other validator.
     pub(crate) fn rejection(&self, key: &GroupKey) -> Rejection {
-        if self.found.contains(key) { Rejection::SignedElsewhere } else { Rejection::DoppelgangerCheck }
+        let is_found = self.unchecked.get(key).is_some_and(|validator| validator.is_found);
+        if is_found { Rejection::SignedElsewhere } else { Rejection::DoppelgangerCheck }
     }
+}
+
+fn after(epoch: Epoch) -> Epoch {
+    Epoch(epoch.0.saturating_add(1))
 }

@@ -9,12 +9,15 @@ mod brake;
 mod chain;
 mod delays;
 mod doppelganger;
+mod evidence;
 mod fan_out;
 mod follow;
 mod freshness;
+mod gap;
 mod gate;
 mod gather;
 mod hasten;
+mod holdings;
 mod leaving;
 mod notes;
 mod payloads;
@@ -38,6 +41,7 @@ use cluster::GroupKey;
 use eth::{Root, Slot};
 use qbft::{PeerIndex, Role, Time};
 
+pub use self::holdings::Holdings;
 use crate::agreement::Agreement;
 use crate::brake::Brake;
 use crate::chain::Heads;
@@ -45,19 +49,22 @@ use crate::clocks::{ClockAction, Clocks};
 use crate::config::{Config, share_of};
 use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
+use crate::gap::GapCheck;
 use crate::kinds::{View, randao_reveal, steps};
 use crate::missed::{Progress, miss_cause};
+use crate::own_messages::OwnMessages;
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::rollback::RollbackCheck;
 use crate::schedule::Schedule;
+use crate::search::SearchProgress;
 use crate::selections::SelectionRequest;
 use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output,
-    Partial, Reason, RequestId,
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Evidence, GapWait, Input,
+    JobId, Output, Partial, Reason, RequestId,
 };
 
 /// The maximum number of concurrent background jobs that verify or combine signatures. At this limit, new signatures that the validator
@@ -66,31 +73,6 @@ const MAX_JOBS: usize = 4_096;
 
 /// How many slots the duty engine waits for a background job, which verifies or combines signatures, before it treats the job as lost.
 const JOB_TIMEOUT_SLOTS: u64 = 2;
-
-/// Counts of what the duty engine keeps in memory, such as consensus values and partial signatures. All are bounded by unexpired duties ×
-/// peers × validators.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Holdings {
-    /// The number of epochs whose duties are known.
-    pub epochs: usize,
-    /// The number of duties that have a consensus instance.
-    pub agreements: usize,
-    /// The number of consensus values (candidate data to sign, such as blocks) stored for all duties.
-    pub values: usize,
-    /// The total encoded size, in bytes, of the consensus values (candidate data to sign, such as blocks) stored for all duties.
-    pub bytes: usize,
-    /// The number of duties for which the engine is holding partial signatures.
-    pub collections: usize,
-    /// The total number of partial signatures that the engine is holding.
-    pub partials: usize,
-    /// The number of validator client requests that are waiting for a response.
-    pub requests: usize,
-    /// The number of worker jobs in progress, such as verifying or combining signatures.
-    pub jobs: usize,
-    /// The number of stored peer watermarks, one for each validator and peer. A watermark holds the highest epochs and slots that the peer
-    /// has signed.
-    pub peer_watermarks: usize,
-}
 
 /// A duty that this node expects, and has reported neither as done nor as missed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +94,7 @@ pub struct OpenDuty {
 /// 1. Create the engine with [`new`](Engine::new).
 /// 2. If the previous run saved a record of what the peers signed, pass it to [`remembering`](Engine::remembering) before any input. Each
 ///    peer asks this node for its part of that record, to check that its own slashing DB is up to date.
+///    Likewise call [`checking_gaps`](Engine::checking_gaps), unless the operator has disabled the doppelganger check.
 /// 3. Pass in [`Input::Tick`], which makes the engine request the duties.
 /// 4. Pass in the rest of the saved state: the record of slashed validators ([`Input::Brake`]), changed fee recipients
 ///    ([`Input::FeeRecipients`]), and aggregator selection proofs ([`Input::Partials`]).
@@ -123,7 +106,8 @@ pub struct OpenDuty {
 /// - After every event, read [`deadline`](Engine::deadline) again. Pass in [`Input::Tick`] at that time if nothing else has happened.
 /// - Respond to each output with the input given in its documentation, even after a failure. A missing response can stall the duty or the
 ///   doppelganger check. The engine has no timeout for beacon node queries ([`Output::Fetch`], [`Output::CheckBlock`],
-///   [`Output::CheckLiveness`]) or slashing DB queries ([`Output::Consult`], [`Output::Permit`]).
+///   [`Output::CheckLiveness`], [`Output::SearchBlocks`], [`Output::VerifySighting`]) or slashing DB queries ([`Output::Consult`],
+///   [`Output::Permit`]).
 /// - Authenticate the peer named in an input, and verify the signatures of consensus messages and their justifications. Partial signatures
 ///   need not be verified beforehand.
 /// - Give each validator client request a new [`RequestId`].
@@ -157,6 +141,17 @@ pub struct Engine {
     doppelganger: Option<DoppelgangerCheck>,
     /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
     doppelganger_ended: Option<(Slot, Reason)>,
+    gap: Option<GapCheck>,
+    /// Whether the gap check held back the current epoch's duties at the last step.
+    is_gap_waiting: bool,
+    /// The gap check's wait, as last reported.
+    gap_wait: Option<GapWait>,
+    search: SearchProgress,
+    /// For each peer, the latest slot for which one of its partial signatures was verified as a [`Job::Share`].
+    sampled: BTreeMap<PeerIndex, Slot>,
+    own_messages: OwnMessages,
+    /// The evidence whose signatures are being verified.
+    verifying: BTreeSet<Evidence>,
     brake: Brake,
     /// True while a resharing seems to have replaced this node's key shares. The node then signs no attestations or blocks.
     ///
@@ -204,8 +199,8 @@ enum Job {
     /// Verifying the fully signed (not partial) selection proofs found in a peer's aggregates or sync contributions. From these, a node
     /// that missed the partial proofs learns which validators are aggregators.
     Proofs(Vec<proofs::ShownProof>),
-    /// Verifying one of a peer's partial attestation signatures from `epoch` against its public key share in this node's cluster lock. A
-    /// node restored from a backup does this to learn whether its key shares are still current.
+    /// Verifying one of a peer's partial signatures from `epoch` against its public key share in this node's cluster lock. After a gap or a
+    /// restore from backup, this shows whether the peer is signing with the same key shares.
     Share { peer: PeerIndex, epoch: eth::Epoch },
     /// Verifying the aggregator selection proofs that the validator client signed with this node's key shares. The client submits these
     /// partial proofs to get the cluster's combined proofs in return.
@@ -243,10 +238,18 @@ impl Engine {
             "a threshold below the quorum lets an equivocating peer complete two signatures"
         );
         let window = Window::new(config.spec.clone());
+        let validators = config.validators.keys().copied();
         Engine {
             rollback: rollback::begin(&config, &window, now),
-            doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, now, &window),
+            doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, validators, now, &window),
             doppelganger_ended: None,
+            gap: None,
+            is_gap_waiting: false,
+            gap_wait: None,
+            search: SearchProgress::default(),
+            sampled: BTreeMap::new(),
+            own_messages: OwnMessages::default(),
+            verifying: BTreeSet::new(),
             brake: Brake::new(config.peers),
             are_shares_contradicted: false,
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
@@ -315,7 +318,12 @@ impl Engine {
                 self.handle_checkpoints_response(source, slot, data, out)
             }
             Input::Fetched { duty, value, info } => self.handle_fetched_value(duty, value, info, out),
-            Input::Liveness { epoch, live } => self.handle_liveness(epoch, live, out),
+            Input::Liveness { epoch, liveness } => self.handle_liveness(epoch, liveness, out),
+            Input::BlocksSearched(result) => self.handle_search_result(result, out),
+            Input::Sighted(sighting) => self.handle_sighting(sighting, out),
+            Input::SightingVerified { evidence, is_valid } => {
+                self.handle_verified_sighting(evidence, is_valid, out)
+            }
             Input::Priorities { slot, value } => self.handle_exchanged_priorities(slot, value, out),
             Input::FetchFailed { duty, source } => self.finish_fetch(duty, source, None, out),
             Input::HeadPayload { duty, payload } => self.note_head_payload(duty, payload, out),
@@ -332,7 +340,7 @@ impl Engine {
             Input::Message { from, message } => self.handle_peer_message(from, message, out),
             Input::Partials { from, set } => {
                 self.presence.note_activity(from, self.now);
-                self.note_signing_peer(from, set.duty, out);
+                self.note_signing_peer(from, &set, out);
                 self.handle_peer_partials(from, set, out);
             }
             Input::Connected(peer) => self.handle_peer_connected(peer, out),
@@ -406,6 +414,10 @@ impl Engine {
         self.window.slot_at(now)
     }
 
+    fn current_epoch(&self) -> eth::Epoch {
+        self.window.spec().epoch_of(self.slot_at(self.now))
+    }
+
     /// Whether most peers' clocks are so far from this machine's that duties are missed.
     pub fn is_clock_wrong(&self) -> bool {
         self.clocks.is_contradicted(qbft::quorum(self.config.peers) - 1)
@@ -466,6 +478,7 @@ impl Engine {
         }
         self.abandon_jobs(out);
         self.sweep_rollback_check(out);
+        self.sweep_evidence();
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             if now >= self.window.deadline(duty) {
                 out.push(Output::Event(EngineEvent::Undecided(duty)));
@@ -492,27 +505,6 @@ impl Engine {
                 Some((_, Job::Proofs(_) | Job::Share { .. })) | None => {}
             }
         }
-    }
-
-    /// Returns counts of the items that the engine currently keeps in memory.
-    pub fn holdings(&self) -> Holdings {
-        let mut holdings = Holdings {
-            epochs: self.schedule.len(),
-            requests: self.duties.requests() + self.selections.len(),
-            jobs: self.jobs.len(),
-            peer_watermarks: self.rollback.watermark_count(),
-            ..Holdings::default()
-        };
-        for (_, state) in self.duties.iter() {
-            if let Some(agreement) = &state.agreement {
-                holdings.agreements += 1;
-                holdings.values += agreement.values.iter().count();
-                holdings.bytes += agreement.values.iter().map(|value| value.bytes.len()).sum::<usize>();
-            }
-            holdings.collections += usize::from(!state.signatures.is_empty());
-            holdings.partials += state.signatures.len();
-        }
-        holdings
     }
 
     /// Returns when the duty expires and its messages become useless.

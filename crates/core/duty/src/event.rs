@@ -13,8 +13,8 @@ use slashing::{Rejection, Watermark};
 use crate::beacon_nodes::{Condition, Exposure, Overview, Side};
 use crate::priority::CommonPriorities;
 use crate::{
-    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, InstanceId, Lead, Reason,
-    TrustReason,
+    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, Evidence, GapWait, InstanceId,
+    Lead, Reason, TrustReason,
 };
 
 /// An event to log or count. Events are purely informational: a caller that drops them all still performs its duties correctly.
@@ -223,8 +223,17 @@ pub enum EngineEvent {
         /// attests.
         epochs: u64,
     },
-    /// The doppelganger check has ended, and the node signs from now on.
+    /// The doppelganger check has ended, or the wait of a restored node has. The node signs from now on.
     DoppelgangerCheckEnded(DoppelgangerEnd),
+    /// Some validators have passed the doppelganger check, and the node signs for them from now on.
+    ValidatorsChecked {
+        /// How many validators have not passed yet.
+        remaining: usize,
+    },
+    /// The gap check has cost this node a duty, or its reason has changed. `None` once the node may sign again.
+    GapWait(Option<GapWait>),
+    /// This node has verified evidence of a second signer. It engages the brake only if enough peers report it too.
+    EvidenceFound(Evidence),
     /// The slashing protection database (the ledger) has passed the check that it is not an outdated copy. Signing starts once the database
     /// has stored the highest epochs and slots that peers have seen this node sign.
     LedgerTrusted(TrustReason),
@@ -267,12 +276,25 @@ pub enum EngineEvent {
     },
     /// This peer's identity was in use by two processes at once (see `PeerRunsTwice`), and is now in use by only one.
     PeerRunsOnce(PeerIndex),
-    /// The state of the slashing brake. Lists the slashed validators that the operator has not yet acknowledged. An empty list means that
-    /// the brake is released.
-    ///
-    /// When one validator is slashed, the brake stops blocks, attestations, aggregates, sync committee duties and payload attestations for
-    /// every validator in the cluster. Exits still work.
-    Brake(Vec<eth::ValidatorIndex>),
+    /// The brake has been engaged or released, or its causes have changed.
+    Brake(BrakeCauses),
+}
+
+/// The causes of the brake that the operator has not acknowledged. While there are any, the brake stops blocks, attestations, aggregates,
+/// sync committee duties and payload attestations for every validator in the cluster. Exits still work.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BrakeCauses {
+    /// The slashed validators.
+    pub slashed: Vec<eth::ValidatorIndex>,
+    /// The evidence of a second signer, oldest first.
+    pub evidence: Vec<Evidence>,
+}
+
+impl BrakeCauses {
+    /// Whether the brake is released.
+    pub fn is_empty(&self) -> bool {
+        self.slashed.is_empty() && self.evidence.is_empty()
+    }
 }
 
 /// Why a node requests to skip a consensus round.

@@ -6,11 +6,7 @@ use std::sync::Arc;
 use bls::ShareIndex;
 use cluster::GroupKey;
 use eth::{
-    AggregatorQuery, Attestation, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex,
-    Epoch, OwnPayload, PayloadAttestationData, PayloadAttestationMessage, PayloadSignature, Proposal, Root,
-    SignatureBytes, SignedAggregateAndProof, SignedBuilderRequestAuth, SignedContributionAndProof,
-    SignedProposal, SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot,
-    SubcommitteeIndex, SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection,
+    AttestationData, AttesterDuty, Epoch, Proposal, Root, SignatureBytes, Slot, SubcommitteeIndex,
     ValidatorIndex,
 };
 use qbft::{Hash, PeerIndex};
@@ -18,8 +14,9 @@ use slashing::{Behind, Permit, Rejection};
 
 use crate::beacon_nodes::{Clients, SyncStatus};
 use crate::{
-    Assignment, BrakeRecord, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage,
-    ValidatorConfig, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Assignment, BrakeRecord, ClientQuery, ClockSample, ConsensusMessage, Duty, DutyKind, Evidence, Liveness,
+    PartialSet, PeerMessage, SearchResult, Sighting, Submission, ValidatorConfig, Value, WatermarkQuery,
+    WatermarkQueryId, WatermarkReply,
 };
 
 /// An event for the engine to handle, passed to [`crate::Engine::step`].
@@ -38,8 +35,7 @@ pub enum Input {
     /// If the operator has not set `--builder-api`, the node adopts the setting of the majority of operators. The caller sends this input
     /// whenever that changes the node's setting.
     TakesBuilders(bool),
-    /// The stored state of the brake, which stops signing after a slashing: the slashed validators, and those that the operator has
-    /// acknowledged. Sent at startup, and when the operator acknowledges a slashing.
+    /// The stored state of the brake. Sent at startup, and when the operator releases the brake.
     Brake(BrakeRecord),
     /// Sets whether a resharing seems to have replaced this node's key shares. While true, the node signs no attestations or blocks.
     ///
@@ -136,8 +132,19 @@ pub enum Input {
     Liveness {
         /// The epoch in which the validators' liveness was checked.
         epoch: Epoch,
-        /// The cluster's validators that attested in the epoch. `None` if no beacon node could report them.
-        live: Option<BTreeSet<GroupKey>>,
+        /// `None` if the epoch must not count as quiet, for example because no beacon node is synced.
+        liveness: Option<Liveness>,
+    },
+    /// The response to [`crate::Output::SearchBlocks`]. `None` if no beacon node could complete the search.
+    BlocksSearched(Option<SearchResult>),
+    /// The caller has come across a message on chain, while checking the inclusion of the cluster's own.
+    Sighted(Sighting),
+    /// The response to [`crate::Output::VerifySighting`].
+    SightingVerified {
+        /// Copied from the request.
+        evidence: Evidence,
+        /// False if the signature is invalid, or could not be verified.
+        is_valid: bool,
     },
     /// The response to `Output::Publish`: the beacon node has accepted or refused the signed messages, such as attestations or a block.
     Published {
@@ -463,103 +470,6 @@ pub struct Head {
     pub is_optimistic: bool,
 }
 
-/// What a validator client can request.
-#[derive(Clone, Debug)]
-pub enum ClientQuery {
-    /// Requests the attestation data for the validator client to sign.
-    AttestationData {
-        /// The slot to attest in.
-        slot: Slot,
-        /// The committee index. Since Electra, 0 means all committees.
-        committee: CommitteeIndex,
-    },
-    /// Requests an unsigned block for the validator client to sign.
-    Block {
-        /// The slot to propose in.
-        slot: Slot,
-        /// The client's partial RANDAO reveal.
-        randao_reveal: SignatureBytes,
-    },
-    /// Requests an aggregate attestation for the client to sign.
-    Aggregate {
-        /// The slot attested in.
-        slot: Slot,
-        /// Root of the attestation data.
-        data_root: Root,
-        /// The index of the beacon committee whose attestations are aggregated.
-        committee: CommitteeIndex,
-    },
-    /// Requests a sync committee contribution for the validator client to sign.
-    Contribution {
-        /// The slot for which the validator client requests a sync committee contribution.
-        slot: Slot,
-        /// The index of the sync subcommittee whose messages are aggregated.
-        subcommittee: SubcommitteeIndex,
-        /// The root of the block that the subcommittee's members signed.
-        block: Root,
-    },
-    /// Submits the validator client's partial beacon committee selection proofs, and requests the complete proofs that are combined from
-    /// the nodes' partial ones.
-    CommitteeSelections(Vec<BeaconCommitteeSelection>),
-    /// Submits the validator client's partial sync committee selection proofs, and requests the complete proofs that are combined from all
-    /// nodes' partial ones.
-    SyncSelections(Vec<SyncCommitteeSelection>),
-    /// Asks which of these validators are aggregators. The request carries selection proofs signed with this node's key shares. The answer
-    /// comes from the complete proofs, which are combined from the nodes' partial ones.
-    Aggregators(Vec<AggregatorQuery>),
-    /// Requests the execution payload of the block that the cluster agreed on, for the validator client to sign (Gloas).
-    Payload {
-        /// The block's slot.
-        slot: Slot,
-        /// The root of the beacon block whose execution payload is requested.
-        block: Root,
-    },
-    /// Requests the data that members of the slot's payload timeliness committee sign (Gloas).
-    PayloadAttestationData {
-        /// The slot.
-        slot: Slot,
-    },
-    /// Requests the head block for sync committee members to sign.
-    ///
-    /// If sync committee messages are due and the slot's block has not arrived, the nodes may have different heads. The duty engine then
-    /// delays its response briefly, to choose the same head as its peers. In all other cases it responds at once.
-    SyncHead {
-        /// The current slot.
-        slot: Slot,
-        /// The local beacon node's head. The engine tells the validator client to sign this head, unless it knows of a newer block or the
-        /// nodes settle on another head.
-        ///
-        /// The caller must not pass an optimistic head, one that the execution client has not verified.
-        local: Root,
-    },
-}
-
-/// What a validator client can submit.
-#[derive(Clone, Debug)]
-pub enum Submission {
-    /// Attestations, each signed with a key share.
-    Attestations(Vec<SingleAttestation>),
-    /// A block signed with a key share.
-    Block(Box<SignedProposal>),
-    /// Aggregates, each signed with a key share.
-    Aggregates(Vec<SignedAggregateAndProof>),
-    /// Sync committee messages, each signed with a key share.
-    SyncMessages(Vec<SyncCommitteeMessage>),
-    /// Sync contributions, each signed with a key share.
-    Contributions(Vec<SignedContributionAndProof>),
-    /// A voluntary exit signed with a key share.
-    Exit(SignedVoluntaryExit),
-    /// A key share's signature over the execution payload of the block that the cluster agreed on (Gloas).
-    Payload(PayloadSignature),
-    /// Payload attestations, each signed with a key share.
-    PayloadAttestations(Vec<PayloadAttestationMessage>),
-    /// Proposer preferences, each signed with a key share.
-    ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// The messages with which a proposer authenticates its requests to block builders (`BuilderRequestAuth` in the builder specification),
-    /// each signed with a key share.
-    BuilderRequests(Vec<SignedBuilderRequestAuth>),
-}
-
 /// The result of combining partial signatures into one validator signature. There is one for each entry of an `Output::Combine` request.
 #[derive(Clone, Debug)]
 pub struct Combination {
@@ -567,34 +477,4 @@ pub struct Combination {
     pub signature: Option<SignatureBytes>,
     /// The shares whose partial signature was invalid.
     pub culprits: Vec<ShareIndex>,
-}
-
-/// The response to a validator client.
-#[derive(Clone, Debug)]
-pub enum ClientResponse {
-    /// Data to attest to.
-    AttestationData(AttestationData),
-    /// A block to sign.
-    Block(Arc<Proposal>),
-    /// An aggregate to sign.
-    Aggregate(Box<Attestation>),
-    /// A contribution to sign.
-    Contribution(Box<SyncCommitteeContribution>),
-    /// The response to `ClientQuery::CommitteeSelections`: the selection proofs combined from the nodes' partial signatures, in the order
-    /// requested. Proofs that could not be combined are left out.
-    CommitteeSelections(Vec<BeaconCommitteeSelection>),
-    /// The complete sync subcommittee selection proofs that are available, in the order of the request.
-    SyncSelections(Vec<SyncCommitteeSelection>),
-    /// For each item of the request: whether the validator aggregates.
-    Aggregators(Vec<bool>),
-    /// The execution payload of a self-built block, which the proposer signs separately from the block (Gloas).
-    Payload(OwnPayload),
-    /// The data of a payload attestation.
-    PayloadAttestationData(PayloadAttestationData),
-    /// The head that sync committee members are to sign.
-    SyncHead(Root),
-    /// The result for each item of a submission, in order.
-    Received(Vec<Result<(), crate::Reason>>),
-    /// The validator client's request failed as a whole, for this reason.
-    Refused(crate::Reason),
 }

@@ -39,8 +39,8 @@
 //!   support.
 //! - `rollback.rs` detects a ledger that was replaced by an old copy. It asks the peers for the highest epochs and slots at which they have
 //!   seen this node sign, and signing waits for their replies.
-//! - `clocks.rs` decides whether the time may be trusted, and `doppelganger.rs` whether another client is attesting with the validators'
-//!   keys.
+//! - `clocks.rs` decides whether the time may be trusted.
+//! - `gap.rs` and `doppelganger.rs` keep the node from starting beside another signer, and `brake.rs` stops it if one appears.
 //! - `missed.rs` works out why an expected duty was not done, as a *reason* from a closed list.
 
 #![forbid(unsafe_code)]
@@ -50,6 +50,7 @@ pub mod beacon_nodes;
 mod brake;
 mod builder_setting;
 pub mod chain;
+mod client;
 mod clocks;
 mod config;
 mod doppelganger;
@@ -57,12 +58,14 @@ mod duties;
 mod duty;
 mod engine;
 mod event;
+mod gap;
 mod held_payload;
 mod input;
 mod kinds;
 mod leader_shares;
 mod missed;
 mod output;
+mod own_messages;
 mod partial;
 mod partials;
 mod peer_message;
@@ -74,6 +77,7 @@ mod reason;
 mod rejections;
 mod rollback;
 mod schedule;
+mod search;
 mod selections;
 mod state;
 mod sync_heads;
@@ -84,18 +88,19 @@ pub mod waits;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
-pub use brake::{BrakeRecord, MOST_REPORTED_SLASHINGS};
+pub use brake::{EvidenceReport, MOST_REPORTED_EVIDENCE, MOST_REPORTED_SLASHINGS};
 pub use builder_setting::{BuilderSetting, BuilderStance};
+pub use client::{ClientQuery, ClientResponse, Submission};
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
-pub use doppelganger::DoppelgangerEnd;
+pub use doppelganger::{DoppelgangerEnd, Liveness};
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings, OpenDuty};
-pub use event::{DutyFault, DutyReport, EngineEvent, SkipCause, Tally};
+pub use event::{BrakeCauses, DutyFault, DutyReport, EngineEvent, SkipCause, Tally};
+pub use gap::GapWait;
 pub use input::{
-    BeaconNodeId, BlockPosition, BlockStatus, ClientQuery, ClientResponse, Combination, EpochDuties,
-    FetchInfo, Head, HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Submission,
-    SyncMember,
+    BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, HeadPayload, Input,
+    JobId, PayloadMember, ProposerSlot, RequestId, SyncMember,
 };
 pub use leader_shares::{Lead, LeaderShare};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
@@ -110,7 +115,8 @@ pub use rollback::trust::{StartCheck, TrustReason};
 pub use rollback::{
     InstanceId, PeerMemory, PeerWatermarks, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
-pub use slashing::{AttestationEpochs, Watermark};
+pub use search::{BlockSearch, IncludedAttestation, SearchResult, Sighting};
+pub use slashing::{AttestationEpochs, BrakeRecord, Evidence, EvidenceKind, Watermark};
 pub use value::{
     AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
     PayloadAttestationSet, Value,

@@ -1,6 +1,6 @@
 //! The engine's outputs: every action that its caller must execute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bls::ShareIndex;
 use cluster::GroupKey;
@@ -15,8 +15,9 @@ use slashing::{Request, Watermark};
 
 use crate::beacon_nodes::Ranking;
 use crate::{
-    Assignment, BeaconNodeId, BrakeRecord, ClientResponse, Duty, EngineEvent, Head, JobId, PartialSet,
-    PeerMemory, PeerMessage, RequestId, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Assignment, BeaconNodeId, BlockSearch, BrakeRecord, ClientResponse, Duty, EngineEvent, Evidence, Head,
+    JobId, PartialSet, PeerMemory, PeerMessage, RequestId, Sighting, Value, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply,
 };
 
 /// An action for the caller to execute, produced by [`crate::Engine::step`].
@@ -66,9 +67,19 @@ pub enum Output {
         /// The head event to forward to the validator clients.
         head: Head,
     },
-    /// Ask the beacon node which of the cluster's validators have attested in the epoch. Pass the result to the duty engine as
-    /// `Input::Liveness`.
+    /// Ask a synced beacon node which of the cluster's validators were active and live in the epoch; respond with `Liveness`.
     CheckLiveness(Epoch),
+    /// Search recent blocks for attestations of the cluster's validators; respond with `BlocksSearched`.
+    SearchBlocks(BlockSearch),
+    /// Fetch the sighted message again, and verify that `key` has signed it; respond with `SightingVerified`.
+    VerifySighting {
+        /// The message.
+        sighting: Sighting,
+        /// The validator's public key from the cluster lock.
+        key: GroupKey,
+        /// What a valid signature would prove.
+        evidence: Evidence,
+    },
     /// Submit the pre-signed builder registrations from the cluster lock to the beacon nodes. Emitted once per epoch, with the current
     /// epoch, but only before Gloas and if the node accepts builder blocks.
     Register(Epoch),
@@ -187,11 +198,13 @@ pub enum Output {
         /// The peer's partial selection proofs for the cluster's validators.
         set: PartialSet,
     },
-    /// Persist the state of the brake, which stops this node's signing after one of the cluster's validators is slashed. Retry until the
-    /// write succeeds.
+    /// Persist the state of the brake. Retry until the write succeeds.
     ///
-    /// Signing stays stopped meanwhile. If the node crashes first, the peers' reports of the slashing engage the brake again.
+    /// Signing stays stopped meanwhile. If the node crashes first, the peers' reports engage the brake again.
     StoreBrake(BrakeRecord),
+    /// Persist the validators that have not passed the doppelganger check, for [`Engine::checking_only`](crate::Engine::checking_only).
+    /// After a failure, the next start just checks more validators again.
+    StoreUnchecked(BTreeSet<GroupKey>),
     /// Delete the marker file that makes a safety check, such as the doppelganger check, run at every start. The file may not exist. A
     /// failure is harmless: the next start just runs the check again.
     DeleteMarker(Marker),

@@ -8,7 +8,7 @@ use eth::{Proposal, Root, Slot, ValidatorIndex};
 use qbft::{Hash, PeerIndex, Round, Time};
 
 use crate::beacon_nodes::BeaconReport;
-use crate::{Duty, DutyKind, Value};
+use crate::{Duty, DutyKind, EvidenceReport, Value};
 
 /// A message between two nodes that is neither a consensus vote nor a partial signature.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub enum PeerMessage {
     /// The cluster's validators that the sender knows to be slashed, except slashings that the sender's operator has acknowledged. Holds at
     /// most [`crate::MOST_REPORTED_SLASHINGS`] validators. Sent with every `Status` message unless empty.
     Slashed(BTreeSet<ValidatorIndex>),
+    /// The sender's evidence of a second signer. Sent with every `Status` message unless empty.
+    Evidence(EvidenceReport),
     /// The sender asks to end the current consensus round early and move to `round`. Nodes move only once a quorum has asked, so until then
     /// the sender keeps voting in its current round.
     Skip {
@@ -71,11 +73,14 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// Returns the duty that this message belongs to and expires with. `None` for the periodic messages (`Status`, `BeaconNodes` and
-    /// `Slashed`), since the next one replaces them.
+    /// Returns the duty that this message belongs to and expires with. `None` for the periodic messages, since the next one replaces
+    /// them.
     pub fn duty(&self) -> Option<Duty> {
         match self {
-            PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_) => None,
+            PeerMessage::Status(_)
+            | PeerMessage::BeaconNodes(_)
+            | PeerMessage::Slashed(_)
+            | PeerMessage::Evidence(_) => None,
             PeerMessage::Skip { duty, .. }
             | PeerMessage::ValueRequest { duty, .. }
             | PeerMessage::Value { duty, .. } => Some(*duty),

@@ -61,6 +61,13 @@ impl PermitStatus {
         }
     }
 
+    /// Adds validators that were refused without asking the slashing protection database.
+    pub(crate) fn add_refused(&mut self, others: Vec<(GroupKey, Rejection)>) {
+        if let PermitStatus::Granted { refused, .. } = self {
+            refused.extend(others.into_iter().map(|(key, why)| (key, Some(why))));
+        }
+    }
+
     /// Withdraws the permission to sign for these validators. Called when the slashing protection database turns out to be incomplete: an
     /// earlier or duplicate process with this node's key shares may have signed conflicting messages.
     pub(crate) fn revoke(&mut self, keys: &BTreeSet<GroupKey>) {

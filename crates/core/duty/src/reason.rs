@@ -113,8 +113,12 @@ pub enum Reason {
     /// Signing is suspended because two processes are running with this node's identity, and the local process started later than the
     /// other.
     RunTwice,
-    /// A validator of the cluster is slashed, and the operator has not acknowledged that.
+    /// A validator of the cluster is slashed or has a second signer, and the operator has not acknowledged that.
     Brake,
+    /// This node has not attested for two epochs, and the chain shows that the validators have attested without it.
+    AttestedElsewhere,
+    /// This node has not attested for two epochs, and no beacon node has served the recent blocks.
+    BlocksUnsearched,
     /// This node's key shares have been replaced by new ones.
     SharesExpired,
     /// None of this node's beacon nodes returned the block that the attestation votes for as head.
@@ -208,7 +212,7 @@ impl Step {
 
 impl Reason {
     /// Every reason why a duty or request can fail, in declaration order. docs/operate/reasons.md documents them for operators.
-    pub const ALL: [Reason; 68] = [
+    pub const ALL: [Reason; 70] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -256,6 +260,8 @@ impl Reason {
         Reason::LedgerUnwitnessed,
         Reason::RunTwice,
         Reason::Brake,
+        Reason::AttestedElsewhere,
+        Reason::BlocksUnsearched,
         Reason::SharesExpired,
         Reason::HeadUnknown,
         Reason::SelectionIncomplete,
@@ -342,6 +348,8 @@ impl Reason {
             | Reason::LedgerUnwitnessed
             | Reason::RunTwice
             | Reason::Brake
+            | Reason::AttestedElsewhere
+            | Reason::BlocksUnsearched
             | Reason::ValidatorSlashed
             | Reason::SharesExpired => Step::Permit,
             Reason::ValidatorClientSilent

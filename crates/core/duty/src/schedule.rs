@@ -68,6 +68,12 @@ impl Schedule {
         Some(resolved.attesters.get(&slot).unwrap_or(&NOBODY))
     }
 
+    /// Returns the validators that attest in the epoch, which are the active ones. `None` if they are not known yet.
+    pub(crate) fn attesters_in(&self, epoch: Epoch) -> Option<impl ExactSizeIterator<Item = &GroupKey>> {
+        let resolved = self.epochs.get(&epoch)?;
+        (!resolved.unknown.contains(&DutyKind::Attester)).then(|| resolved.keys.values())
+    }
+
     /// Returns the key of the validator with this index, if it attests in the slot.
     pub(crate) fn attester(
         &self,
@@ -121,6 +127,10 @@ impl Schedule {
     /// Returns the key of the cluster's validator with this index.
     pub(crate) fn key_of(&self, validator: ValidatorIndex) -> Option<GroupKey> {
         self.validators.get(&validator).copied()
+    }
+
+    pub(crate) fn index_of(&self, key: &GroupKey) -> Option<ValidatorIndex> {
+        self.validators.iter().find(|(_, known)| *known == key).map(|(index, _)| *index)
     }
 
     /// Whether the beacon node has reported that any of the cluster's validators is on the chain.

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::GroupKey;
 use qbft::{PeerIndex, Round, Time};
+use slashing::Rejection;
 
 use crate::agreement::Agreement;
 use crate::held_payload::WholeBlocks;
@@ -36,6 +38,8 @@ pub(crate) struct DutyState {
     /// Why this node delayed signing, for example because its slashing DB might have been outdated. Set only if signing became possible too
     /// late: the duty's slot was over, and the validator client had stopped waiting. Used to explain the miss.
     pub(crate) withheld_too_long: Option<Reason>,
+    /// The validators that were left out of the permit request, because they had not passed the doppelganger check.
+    pub(crate) unchecked: Vec<(GroupKey, Rejection)>,
     /// Whether all of this node's beacon nodes were unhealthy when the cluster decided what to sign for this duty.
     ///
     /// This can explain a missed attestation. It also stops the node from fetching the full block from its peers, because the node would

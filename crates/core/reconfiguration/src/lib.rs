@@ -4,7 +4,7 @@
 //! The crate also decides what a node does at startup, after a change and after a restore. That code uses three terms:
 //!
 //! - The *ledger* is the slashing protection database.
-//! - The *brake* halts signing after a slashing.
+//! - The *brake* halts signing after a slashing, or on evidence of a second signer.
 //! - A *share bundle* is an encrypted backup of a node's key shares, which the node's peers store.
 //!
 //! ```text

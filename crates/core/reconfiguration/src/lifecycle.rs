@@ -19,10 +19,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{Epoch, Slot, Spec};
 use qbft::{PeerIndex, Time};
+use slashing::BrakeRecord;
 
 use self::assessment::Comparison;
 pub use self::assessment::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, RestoredShares, Retention};
-pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
+pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock};
 use self::facts::{differing_shares, handover_epoch, is_next_lock_unreadable};
 pub use self::shares::{Fix, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
@@ -70,8 +71,8 @@ pub struct Lifecycle {
     /// operator if the mismatch lasts too long. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
-    /// The state of the brake, which halts signing after a slashing, as last sent to the engine.
-    brake_sent_to_engine: StoredBrake,
+    /// The state of the brake, as last sent to the engine.
+    brake_sent_to_engine: BrakeRecord,
     /// Whether the duty engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks because the cluster
     /// may have replaced this node's key shares.
     is_engine_stopped: bool,
@@ -112,7 +113,7 @@ impl Lifecycle {
             restart: None,
             differing: BTreeMap::new(),
             replaced_since: None,
-            brake_sent_to_engine: StoredBrake::default(),
+            brake_sent_to_engine: BrakeRecord::default(),
             is_engine_stopped: false,
             doubted: BTreeSet::new(),
         }
@@ -179,15 +180,14 @@ impl Lifecycle {
         self.sent_recovered_expiry = recovered_expiry;
     }
 
-    /// Keeps the *brake*, which halts signing after a validator is slashed, in sync between the duty engine and the disk.
+    /// Keeps the brake in sync between the duty engine and the disk.
     ///
-    /// A restart must not resume signing, so each slashed validator that the duty engine finds is written to disk. Whenever the state on
-    /// disk changes, it is sent to the duty engine.
+    /// A restart must not resume signing, so whatever engages the engine's brake is written to disk. Whenever the state on disk
+    /// changes, it is sent to the duty engine.
     fn sync_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
-        let are_all_stored = stored.is_some_and(|stored| facts.slashed.is_subset(&stored.slashed));
-        if !facts.slashed.is_empty() && !are_all_stored {
-            step.actions.push(Action::StoreBrake(facts.slashed.clone()));
+        if stored.unwrap_or(&BrakeRecord::default()).lacks_causes_of(facts.brake) {
+            step.actions.push(Action::StoreBrake(facts.brake.clone()));
         }
         // Send the stored brake even if the engine has already halted. A recording of the engine's inputs may have started after the halt,
         // and so lack its cause. Sending the brake puts it into the recording, so that a replay halts too.

@@ -191,6 +191,11 @@ impl History {
             .fold(self.floor.into(), |mark: Watermark, record| mark.raised_to(Watermark::of(record.what)))
     }
 
+    /// Returns the highest target epoch among the attestation records.
+    pub(crate) fn last_attested(&self) -> Option<Epoch> {
+        self.votes.last().map(|vote| vote.target)
+    }
+
     /// Whether the history contains this record.
     pub(crate) fn holds(&self, record: &Record) -> bool {
         self.records().any(|held| held == *record)

@@ -8,7 +8,7 @@ mod invariants;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use eth::Root;
+use eth::{Epoch, Root};
 
 use crate::history::{History, Novelty};
 use crate::{
@@ -243,6 +243,11 @@ impl<S: Store> Ledger<S> {
     /// target epoch must be above their bounds. The source epoch may equal its bound.
     pub fn floor(&self, key: &GroupKey) -> Option<Floor> {
         self.histories.get(key).map(History::floor)
+    }
+
+    /// Returns the highest target epoch among all validators' attestation records. Floors do not count.
+    pub fn last_attested(&self) -> Option<Epoch> {
+        self.histories.values().filter_map(History::last_attested).max()
     }
 
     /// Returns the keys of all validators in the ledger, in ascending order.

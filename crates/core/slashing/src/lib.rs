@@ -30,6 +30,7 @@
 
 #![forbid(unsafe_code)]
 
+mod brake_record;
 mod error;
 mod handover;
 mod history;
@@ -43,6 +44,7 @@ mod rejection;
 mod request;
 mod store;
 
+pub use brake_record::{BrakeRecord, Evidence, EvidenceKind};
 pub use error::{Error, StoreError};
 pub use handover::{Handover, HandoverChange};
 pub use history::{RETAINED_BLOCKS, RETAINED_VOTES};

@@ -106,8 +106,8 @@ pub enum Rejection {
     },
     /// The shares were split from existing validator keys, and the doppelganger check for those keys has not ended yet.
     #[error(
-        "the doppelganger check for the split keys is still running. This node will sign after two epochs with no activity from \
-         another client"
+        "the doppelganger check for the split keys is still running. This node will sign once the validator has been active for \
+         two epochs without attesting"
     )]
     DoppelgangerCheck,
     /// Another validator client is signing for this validator.

@@ -2,6 +2,7 @@
 
 mod beacon_report;
 mod bundle;
+mod evidence;
 mod messages;
 mod proto;
 mod reader;

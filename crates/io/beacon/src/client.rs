@@ -41,6 +41,7 @@ mod read;
 mod reporting;
 mod request_size;
 mod rewards;
+mod search;
 mod slots;
 mod sse;
 mod submit;
@@ -81,6 +82,7 @@ pub use proposers::Acknowledgements;
 pub use queues::{PendingConsolidation, PendingDeposit, PendingWithdrawal};
 pub use ranking::Ranking;
 pub use rewards::{AttestationReward, AttestationRewards, BlockPlace, RewardSource};
+pub use search::SignedHeader;
 pub use slots::AtSlot;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]

@@ -168,18 +168,6 @@ pub enum Problem {
 }
 
 impl Error {
-    /// Returns the HTTP status with which a beacon node rejected a liveness request, or `None` for a timeout, an overload or an outage.
-    ///
-    /// If their liveness flags are off, Teku responds with 400 and Grandine with 500. Proxies and providers respond with 401, 403, 404, 405
-    /// or 501.
-    pub fn liveness_rejection(&self) -> Option<u16> {
-        let Error::Failed { failures, .. } = self else { return None };
-        match failures.first()?.problem {
-            Problem::Status { code: code @ (400 | 401 | 403 | 404 | 405 | 500 | 501), .. } => Some(code),
-            _ => None,
-        }
-    }
-
     /// Whether every endpoint refused the content of the submission. Retrying is useless then.
     pub fn is_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| match failure.problem {

@@ -59,11 +59,16 @@ impl Outgoing {
     }
 
     /// Returns true if the message is worth resending after it may have been lost. The periodic reports on this node's state, its beacon
-    /// nodes and slashed validators are not, because the next report supersedes them.
+    /// nodes and its brake are not, because the next report supersedes them.
     pub(crate) fn is_repeated(&self) -> bool {
         !matches!(
             self.0.content,
-            Content::Message(PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_))
+            Content::Message(
+                PeerMessage::Status(_)
+                    | PeerMessage::BeaconNodes(_)
+                    | PeerMessage::Slashed(_)
+                    | PeerMessage::Evidence(_)
+            )
         )
     }
 

@@ -9,7 +9,10 @@ use super::values::{IndexOrAll, PathToWrite};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Slashing {
-    /// Declare that the validators have never signed, or only with Charon. The first start then creates the slashing protection database
+    /// Create an empty slashing protection database, for validators that have never signed or only with Charon
+    ///
+    /// The database is created at the node's first start. Do not use this command to replace a lost database: restore a backup instead. If
+    /// the validator client behind Charon has a signing history, use `phalanx slashing import`.
     Init(SlashingInit),
     /// Import an EIP-3076 signing history, creating the slashing protection database if needed
     Import(SlashingImport),
@@ -17,9 +20,10 @@ pub(crate) enum Slashing {
     Export(SlashingExport),
     /// Show the contents of the slashing protection database. Works while the node is running
     Show(SlashingShow),
-    /// Resume signing after a slashing, a failed change or a restore
+    /// Resume signing after a slashing, a second signer, a failed change or a restore
     ///
-    /// --slashed releases the slashing brake, which stops all validators when one is slashed. The node can keep running.
+    /// --slashed and --second-signer release the slashing brake, which stops all validators when one is slashed or something else signs
+    /// with their keys. The node can keep running.
     ///
     /// --no-new-shares cancels the expiry of the current key shares and continues with them. Use it, with the node stopped, after a key
     /// ceremony in which no operator received a new cluster lock. You can also use it on a restored node that cannot reach all other
@@ -88,6 +92,9 @@ pub(crate) struct SlashingResume {
     /// Indices of the slashed validators, or `all`. Confirms that you have stopped whatever else was signing with their keys
     #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]
     pub(crate) slashed: Vec<IndexOrAll>,
+    /// Confirm that you have stopped the second signer that `phalanx status` reports. --slashed includes this
+    #[arg(long, conflicts_with = "no_new_shares")]
+    pub(crate) second_signer: bool,
     /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,

@@ -45,7 +45,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         is_begun || common.node.data().node_state().wait.is_none(),
         Explanation::new("this node is still running its doppelganger check")
             .help(
-                "Permanently stop any other client that has these keys, let the node run until it attests, then change the cluster"
+                "Permanently stop any other client that has these keys, let the node run until every validator has attested, then change the cluster"
             )
     );
     anyhow::ensure!(

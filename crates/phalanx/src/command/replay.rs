@@ -5,6 +5,7 @@ mod causes;
 use std::process::ExitCode;
 
 use anyhow::bail;
+use diagnosis::explanation;
 use diagnosis::{beacon_nodes, protocol};
 use duty::beacon_nodes::Ranking;
 use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, EngineEvent, Output, PeerMessage, To};
@@ -257,12 +258,15 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         }
         Output::Event(event) => return describe(event, is_fast),
         Output::CheckLiveness(epoch) => format!("check which validators attested in epoch {epoch}"),
+        Output::SearchBlocks(search) => format!("search blocks for attestations since slot {}", search.since),
+        Output::VerifySighting { evidence, .. } => format!("verify {evidence}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
         Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
         Output::TakeUpWallTime { ahead_ns } => format!("move the clock {} ms forward", ahead_ns / 1_000_000),
         Output::MeasureClocks => "measure peer clock offsets".to_owned(),
         Output::Restart => "restart to reset the node's clock".to_owned(),
         Output::StoreBrake(_)
+        | Output::StoreUnchecked(_)
         | Output::StoreWatermarks(_)
         | Output::StoreSelections { .. }
         | Output::DeleteMarker(_) => return None,
@@ -305,9 +309,13 @@ fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
         leader.map_or("(no leader)".to_owned(), |leader| format!("(leader {})", leader.0))
     };
     Some(match event {
-        EngineEvent::Brake(slashed) if slashed.is_empty() => "slashing brake released".to_owned(),
-        EngineEvent::Brake(slashed) => {
-            format!("slashing brake engaged for {} slashed validators", slashed.len())
+        EngineEvent::Brake(causes) if causes.is_empty() => "slashing brake released".to_owned(),
+        EngineEvent::Brake(causes) => format!("slashing brake engaged: {}", explanation::brake(causes).cause),
+        EngineEvent::EvidenceFound(evidence) => format!("found {evidence}"),
+        EngineEvent::GapWait(Some(wait)) => format!("not signing: {}", explanation::gap(*wait).cause),
+        EngineEvent::GapWait(None) => "no longer waiting to rule out a second signer".to_owned(),
+        EngineEvent::ValidatorsChecked { remaining } => {
+            format!("doppelganger check continues for {remaining} validators")
         }
         EngineEvent::BlockChosen { duty, leader } => {
             format!("{duty}: chose the block from peer {}", leader.0)

@@ -215,7 +215,7 @@ fn a_running_node_reports_what_its_peers_see() {
     );
 }
 
-/// The flag for a beacon node on whose chain this node's validators have this status. It rejects liveness requests.
+/// The flag for a beacon node on whose chain this node's validators have this status. It serves no blocks.
 fn chain_with_validators(place: &Path, status: &str) -> String {
     let lock = store::cluster_files::load_lock(&place.join("cluster-lock.json")).expect("a lock");
     let keys = lock.validators.iter().map(|validator| validator.group_key.to_string());
@@ -241,20 +241,22 @@ fn a_stopped_node_is_reported_only_after_its_first_start_and_with_active_validat
 }
 
 #[test]
-fn liveness_is_tested_only_if_a_doppelganger_check_lies_ahead() {
+fn a_beacon_node_without_the_block_search_fails_only_if_split_keys_depend_on_it() {
     let place = node_directory();
     let chain = chain_with_validators(place.path(), "active_ongoing");
-    assert!(Report::of_node(place.path(), &[&chain]).about("liveness").is_none());
+    Report::of_node(place.path(), &[&chain]).says("block search", "poor", "second signer");
 
     fs::write(place.path().join("keys-split"), "").expect("written");
-    Report::of_node(place.path(), &[&chain]).says("liveness", "wrong", "--beacon-liveness-tracking-enabled");
+    Report::of_node(place.path(), &[&chain]).says("block search", "wrong", "in any proxy");
     assert!(!place.path().join("keys-watched").exists(), "the command begins no check");
-    assert!(Report::of_node(place.path(), &[&chain, "--doppelganger-epochs=0"]).about("liveness").is_none());
+    assert!(
+        Report::of_node(place.path(), &[&chain, "--doppelganger-epochs=0"]).about("block search").is_none()
+    );
 
     for marker in ["keys-watched", "restored"] {
         fs::write(place.path().join(marker), "").expect("written");
     }
-    Report::of_node(place.path(), &[&chain]).says("liveness", "poor", "HTTP 404");
+    Report::of_node(place.path(), &[&chain]).says("block search", "poor", "in any proxy");
 }
 
 #[test]

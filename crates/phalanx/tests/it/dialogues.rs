@@ -120,7 +120,7 @@ fn banners() -> Vec<Banner> {
     fn deactivate(facts: &mut Facts, stage: Stage) {
         (facts.active, facts.stages) = (0, [(stage, None)].into_iter().collect());
     }
-    let changes: [fn(&mut Facts); 18] = [
+    let changes: [fn(&mut Facts); 20] = [
         |_| {},
         |facts| disconnect(facts, 1),
         |facts| disconnect(facts, 2),
@@ -139,6 +139,16 @@ fn banners() -> Vec<Banner> {
         |facts| facts.free_bytes = Some(1_000_000),
         |facts| facts.slashed = 1,
         |facts| {
+            let (slot, validator) = (eth::Slot(9), eth::ValidatorIndex(7));
+            let evidence = vec![duty::Evidence { slot, validator, kind: duty::EvidenceKind::DoubleVote }];
+            facts.blocker = Some(Blocker::Brake(duty::BrakeCauses { slashed: Vec::new(), evidence }));
+            facts.readiness = Readiness::Brake;
+        },
+        |facts| {
+            let wait = duty::GapWait::Attested { epoch: eth::Epoch(5), until: eth::Epoch(8) };
+            (facts.readiness, facts.blocker) = (Readiness::DoppelgangerCheck, Some(Blocker::Gap(wait)));
+        },
+        |facts| {
             (facts.readiness, facts.blocker) = (Readiness::KeysMissing, Some(Blocker::KeystoresLocked));
         },
     ];
@@ -148,7 +158,7 @@ fn banners() -> Vec<Banner> {
             facts.wait = Some(wait);
         })
     });
-    let risks = [Risk::OtherClient, Risk::ForeignBlock, Risk::SecondNode]
+    let risks = [Risk::OtherClient, Risk::SecondSigner, Risk::SecondNode]
         .map(|risk| banner(|facts| facts.risks.extend([risk])));
 
     use Readiness::*;

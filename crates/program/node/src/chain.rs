@@ -19,6 +19,8 @@ mod parts;
 pub(crate) mod progress;
 mod publish;
 mod restart_turn;
+mod search;
+mod sightings;
 mod silence;
 mod slashings;
 mod subscriptions;
@@ -27,8 +29,8 @@ mod validator_status;
 mod validators;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, OnceLock};
 
 use beacon::client::Client;
 use cluster::GroupKey;
@@ -99,6 +101,9 @@ pub(crate) struct ChainState {
     /// The background query that refreshes the validators' indices and statuses.
     validator_query: validators::ValidatorQuery,
     slashings: slashings::SlashingWatch,
+    search: Mutex<search::SearchState>,
+    /// Receives the sightings of the cluster's validators. Set by [`ChainClient::watch`].
+    engine: OnceLock<mpsc::Sender<Input>>,
     pub(crate) progress: Arc<progress::Progress>,
     /// The attestation and sync committee subnet subscriptions that every beacon node should have for the cluster's validators.
     subscriptions: watch::Sender<subscriptions::Wanted>,
@@ -185,6 +190,7 @@ impl ChainClient {
     /// node has its own task, so that none delays another. Returns when the engine has stopped.
     pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
         self.config.client.set_watched();
+        self.state.engine.get_or_init(|| inputs.clone());
         let mut endpoints = JoinSet::new();
         for position in 0..self.config.client.endpoints().len() {
             endpoints.spawn(self.clone().watch_endpoint(position, inputs.clone()));
@@ -193,7 +199,6 @@ impl ChainClient {
             _ = endpoints.join_next() => {}
             () = self.keep_subscribed() => {}
             () = self.keep_reminding() => {}
-            () = self.watch_liveness_support() => {}
             () = self.watch_slashings(&inputs) => {}
         }
     }

@@ -169,6 +169,11 @@ pub struct SwitchKeyManager {
 }
 
 impl Config {
+    /// Whether the node looks for a second signer after two epochs without an attestation.
+    pub(crate) fn checks_gaps(&self) -> bool {
+        self.doppelganger_epochs > 0
+    }
+
     /// Returns true if the node accepts blocks from builders. This is the operator's `builder_api` setting or, if that is unset, the
     /// majority choice of the cluster's operators as last saved on disk.
     pub fn takes_builders(&self) -> bool {

@@ -309,10 +309,12 @@ impl Keeper {
             self.awaiting_open.lock().take().ok_or_else(|| refused("the slashing DB is already open"))?;
         let spec = Arc::new(chain.spec.clone());
         let clock = EpochClock::of(&chain.spec);
-        let startup_checks = StartupChecks::select(&self.config, &spec, has_new_shares, are_shares_unused)?;
+        let mut startup_checks =
+            StartupChecks::select(&self.config, &spec, has_new_shares, are_shares_unused)?;
         let owner = ledger_setup::owner(&lock, spec.genesis.genesis_validators_root);
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
+        startup_checks.last_attested = ledger.last_attested();
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
         // If a change has replaced this lock, the key shares have a last signing epoch. The replacement proofs record that epoch, but an
         // old copy of the ledger may not, so write it into the ledger. This must happen before any permit is requested, so that old and new

@@ -68,8 +68,8 @@ pub(crate) struct Components {
     /// The channel to the task that saves the peers' watermarks to disk. These are the highest epochs and slots that this node has seen
     /// each peer sign.
     pub(crate) peer_watermarks: watch::Sender<parking_lot::Mutex<PeerMemory>>,
-    /// The state of the brake, which halts signing after a validator is slashed. The channel starts with the state loaded from disk. The
-    /// runtime sends each change on it to the task that saves it.
+    /// The state of the brake. The channel starts with the state loaded from disk. The runtime sends each change on it to the task that
+    /// saves it.
     pub(crate) brake: watch::Sender<duty::BrakeRecord>,
     pub(crate) recorder: Option<Recorder>,
     pub(crate) keys: Arc<KeyTable>,
@@ -102,6 +102,7 @@ pub(crate) struct Runtime {
     began: duty::Time,
     withheld: Option<Reason>,
     start_check: Option<StartCheck>,
+    is_checking_for_doppelgangers: bool,
     /// This node's own consensus messages, which the engine receives like those of peers.
     own_messages: VecDeque<ConsensusMessage>,
     results: mpsc::Receiver<Input>,
@@ -138,6 +139,7 @@ impl Runtime {
         Runtime {
             began: parts.clock.now(),
             published: telemetry::event_log::PublishedLog::new(parts.engine.threshold()),
+            is_checking_for_doppelgangers: parts.engine.is_checking_for_doppelgangers(),
             parts,
             waiting: BTreeMap::new(),
             next_request: 0,

@@ -61,7 +61,10 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         Input::Message { message: PeerMessage::BeaconNodes(report), .. } => {
             size_of_val(&report.endpoints[..])
         }
-        Input::Liveness { live, .. } => live.as_ref().map_or(0, |live| live.len() * size_of::<GroupKey>()),
+        Input::Liveness { liveness: Some(liveness), .. } => {
+            (liveness.live.len() + liveness.inactive.len()) * size_of::<GroupKey>()
+        }
+        Input::BlocksSearched(Some(result)) => items(result.attestations.len()),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
         Input::WatermarkReply { reply, .. } => {
             reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())

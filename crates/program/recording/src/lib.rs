@@ -26,6 +26,7 @@ mod lines;
 mod quota;
 pub mod replay;
 mod schema;
+mod sightings;
 mod signature_mark;
 mod whole_block;
 mod writer;

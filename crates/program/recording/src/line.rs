@@ -7,9 +7,9 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::beacon_nodes::{ClientCode, Clients, SyncStatus};
 use duty::{
-    Assignment, BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Content, Duty, DutyKind,
-    EpochDuties, FetchInfo, HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Submission,
-    SyncMember, ValidatorConfig, Value, WatermarkQueryId,
+    Assignment, BeaconNodeId, BlockPosition, BlockStatus, BrakeRecord, ClockSample, Combination, Content,
+    Duty, DutyKind, EpochDuties, FetchInfo, HeadPayload, Input, JobId, Liveness, PayloadMember, ProposerSlot,
+    RequestId, Sighting, Submission, SyncMember, ValidatorConfig, Value, WatermarkQueryId,
 };
 use eth::{
     DecodeError, Epoch, Fork, PayloadSignature, Preset, Proposal, PublicKeyBytes, Root, SignatureBytes,
@@ -51,17 +51,23 @@ impl Line {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),
             Input::ResolveFailed(epoch) => Line::ResolveFailed(*epoch),
             Input::Head { source, head } => Line::Head(*head).of_beacon_node(*source),
-            Input::Liveness { epoch, live } => Line::Liveness {
-                epoch: *epoch,
-                live: live.as_ref().map(|live| live.iter().map(|key| key.0).collect()),
-            },
+            Input::Liveness { epoch, liveness } => {
+                let (live, inactive) =
+                    liveness.clone().map(|Liveness { live, inactive }| (live, inactive)).unzip();
+                Line::Liveness { epoch: *epoch, live, inactive: inactive.unwrap_or_default() }
+            }
+            Input::BlocksSearched(result) => Line::BlocksSearched(result.clone().map(Into::into)),
+            Input::Sighted(Sighting::Attestation(found)) => Line::AttestationSighted(found.clone().into()),
+            &Input::Sighted(Sighting::Block { slot, root }) => Line::BlockSighted(slot, root),
+            &Input::SightingVerified { evidence, is_valid } => Line::SightingVerified(evidence, is_valid),
             Input::WallTime { ahead_ns } => Line::WallTime(*ahead_ns),
             Input::FetchFailed { duty, source } => match (Line::FetchFailed(duty_name(*duty)), source) {
                 (line, None) => line,
                 (line, Some(source)) => Line::From { source: source.0, input: Box::new(line) },
             },
             Input::Brake(stored) => {
-                Line::Brake { slashed: stored.slashed.clone(), acknowledged: stored.acknowledged.clone() }
+                let BrakeRecord { slashed, acknowledged, evidence, acknowledged_until } = stored.clone();
+                Line::Brake { slashed, acknowledged, evidence, acknowledged_until }
             }
             Input::SharesContradicted(are_contradicted) => Line::SharesContradicted(*are_contradicted),
             Input::DoubtedPeers(peers) => Line::DoubtedPeers(peers.iter().map(|peer| peer.0).collect()),
@@ -180,9 +186,13 @@ impl Line {
         let source = BeaconNodeId(named.unwrap_or(0));
         let input = match line {
             Line::From { .. } => return Err("more than one source given".to_owned()),
-            Line::Liveness { epoch, live } => {
-                Input::Liveness { epoch, live: live.map(|live| live.into_iter().map(GroupKey).collect()) }
+            Line::Liveness { epoch, live, inactive } => {
+                Input::Liveness { epoch, liveness: live.map(|live| Liveness { live, inactive }) }
             }
+            Line::BlocksSearched(result) => Input::BlocksSearched(result.map(Into::into)),
+            Line::AttestationSighted(found) => Input::Sighted(Sighting::Attestation(found.into())),
+            Line::BlockSighted(slot, root) => Input::Sighted(Sighting::Block { slot, root }),
+            Line::SightingVerified(evidence, is_valid) => Input::SightingVerified { evidence, is_valid },
             Line::WallTime(ahead_ns) => Input::WallTime { ahead_ns },
             Line::Tick => Input::Tick,
             Line::Leave => Input::Leave,
@@ -224,8 +234,8 @@ impl Line {
             Line::FetchFailed(name) => {
                 Input::FetchFailed { duty: duty(name)?, source: named.map(BeaconNodeId) }
             }
-            Line::Brake { slashed, acknowledged } => {
-                Input::Brake(duty::BrakeRecord { slashed, acknowledged })
+            Line::Brake { slashed, acknowledged, evidence, acknowledged_until } => {
+                Input::Brake(BrakeRecord { slashed, acknowledged, evidence, acknowledged_until })
             }
             Line::Slashed(slashed) => Input::Slashed(slashed),
             Line::FeeRecipients(changed) => {

@@ -10,7 +10,7 @@ use diagnosis::beacon_nodes;
 use diagnosis::protocol::is_fast;
 use duty::{
     BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, EngineEvent, Input, JobId, Output,
-    PeerMessage, PeerStatus, Time, ValidatorConfig,
+    PeerMessage, PeerStatus, Sighting, Time, ValidatorConfig,
 };
 use eth::{Address, PublicKeyBytes, Root, Spec};
 use qbft::PeerIndex;
@@ -205,7 +205,8 @@ impl Actor {
             );
         }
         let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
-        let engine = engine.restored(header.is_restored);
+        let engine = engine.restored(header.is_restored).checking_only(header.unchecked.as_ref());
+        let engine = if header.checks_gaps { engine.checking_gaps(header.last_attested) } else { engine };
         Ok(Actor {
             engine,
             codec: Codec::new(peers, Arc::clone(&spec)),
@@ -319,12 +320,29 @@ fn shown(input: &Input) -> String {
             duties.unknown.iter().map(|kind| format!("; missing: {kind}")).collect::<String>()
         ),
         Input::ResolveFailed(epoch) => format!("failed to fetch duties for epoch {epoch}"),
-        Input::Liveness { epoch, live: Some(live) } => {
-            format!("{} validators attested in epoch {epoch}", live.len())
+        Input::Liveness { epoch, liveness: Some(liveness) } => {
+            format!("{} validators were live in epoch {epoch}", liveness.live.len())
         }
-        Input::Liveness { epoch, live: None } => {
-            format!("failed to fetch liveness for epoch {epoch}")
+        Input::Liveness { epoch, liveness: None } => format!("failed to fetch liveness for epoch {epoch}"),
+        Input::BlocksSearched(Some(result)) => {
+            format!(
+                "found {} attestations in the blocks up to slot {}",
+                result.attestations.len(),
+                result.head_slot
+            )
         }
+        Input::BlocksSearched(None) => "failed to search recent blocks".to_owned(),
+        Input::Sighted(Sighting::Attestation(found)) => {
+            format!(
+                "block {} includes {} attestations for slot {}",
+                found.included_in,
+                found.validators.len(),
+                found.data.slot
+            )
+        }
+        Input::Sighted(Sighting::Block { slot, root }) => format!("slot {slot} has block {root}"),
+        Input::SightingVerified { evidence, is_valid: true } => format!("verified {evidence}"),
+        Input::SightingVerified { evidence, is_valid: false } => format!("could not verify {evidence}"),
         Input::WallTime { ahead_ns } => {
             format!("system time is {} ms ahead of the node's clock", ahead_ns / 1_000_000)
         }
@@ -376,7 +394,10 @@ fn shown(input: &Input) -> String {
         Input::Connected(peer) => format!("peer {} connected", peer.0),
         Input::Disconnected(peer) => format!("peer {} disconnected", peer.0),
         Input::Brake(stored) => {
-            format!("loaded {} unacknowledged slashings from disk", stored.open().count())
+            format!(
+                "loaded {} unacknowledged causes of the brake from disk",
+                stored.open().count() + stored.open_evidence().count()
+            )
         }
         Input::SharesContradicted(true) => {
             "peers report that this node's key shares were replaced".to_owned()
@@ -492,6 +513,7 @@ pub fn shown_message(message: &PeerMessage, route: &str) -> String {
                 endpoints.collect::<String>()
             )
         }
+        PeerMessage::Evidence(_) => format!("evidence of a second signer {route}"),
         PeerMessage::Slashed(slashed) => format!("report of {} slashed validators {route}", slashed.len()),
         PeerMessage::Skip { round, .. } => format!("request to skip to round {round} {route}"),
         PeerMessage::ValueRequest { hash, .. } => format!("request for value {} {route}", short(hash)),

@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::GroupKey;
 use duty::beacon_nodes::{BeaconRules, Role};
-use duty::{ClientQuery, Head, Protocol};
+use duty::{ClientQuery, Evidence, Head, Protocol};
 use eth::{
     Address, AggregatorQuery, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Epoch,
     Genesis, PayloadAttestationMessage, PublicKeyBytes, Root, SignatureBytes, SignedBuilderRequestAuth,
@@ -17,6 +18,8 @@ use eth::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+
+use super::sightings::{Included, Searched};
 
 /// The first line of a recording, which describes the engine whose inputs follow.
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,6 +45,14 @@ pub(super) struct Header {
     /// rules after a restore.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
+    /// The validators that the doppelganger check covers, unless it covers all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) unchecked: Option<BTreeSet<GroupKey>>,
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) checks_gaps: bool,
+    /// The last epoch in which the node had attested when this recording file began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_attested: Option<Epoch>,
     /// The newest consensus protocol that the node supports: Charon's, or Phalanx's own (`Fast`). Recordings from releases that had only
     /// Charon's lack this field and `needs_full_blocks`.
     #[serde(default = "charon", skip_serializing_if = "is_charon", with = "ProtocolNames")]
@@ -172,6 +183,10 @@ pub(crate) enum Line {
     Brake {
         slashed: BTreeSet<ValidatorIndex>,
         acknowledged: BTreeSet<ValidatorIndex>,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        evidence: BTreeSet<Evidence>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        acknowledged_until: Option<Slot>,
     },
     SharesContradicted(bool),
     TakesBuilders(bool),
@@ -208,8 +223,14 @@ pub(crate) enum Line {
     },
     Liveness {
         epoch: Epoch,
-        live: Option<Vec<PublicKeyBytes>>,
+        live: Option<BTreeSet<GroupKey>>,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        inactive: BTreeSet<GroupKey>,
     },
+    BlocksSearched(Option<Searched>),
+    AttestationSighted(Included),
+    BlockSighted(Slot, Root),
+    SightingVerified(Evidence, bool),
     WallTime(i64),
     FetchFailed(DutyName),
     /// A beacon node reported that it is healthy and synced, with its head at this slot. Any other sync status is recorded as `SyncStatus`.

@@ -77,6 +77,12 @@ pub struct RecorderConfig {
     /// True if the node runs its doppelganger check because it was restored from a backup. The recorder only copies this to each file's
     /// header, so that a replay can configure the engine the same way.
     pub is_restored: bool,
+    /// The validators that the doppelganger check covers. `None` stands for all.
+    pub unchecked: Option<std::collections::BTreeSet<cluster::GroupKey>>,
+    /// Whether the engine runs the gap check.
+    pub checks_gaps: bool,
+    /// The last epoch in which the node has attested.
+    pub last_attested: Option<eth::Epoch>,
     /// The duty engine's consensus rules. The recording stores only the two configurable ones: whether the node supports Phalanx's own
     /// consensus protocol besides Charon's, and whether its validator client needs unblinded blocks.
     pub rules: ConsensusRules,
@@ -248,9 +254,10 @@ impl Writer {
     pub(super) fn write(&mut self, at: Time, next_job: u64, input: InputCopy) -> io::Result<()> {
         let lost = self.lost.swap(0, Ordering::Relaxed);
         let entry = Entry { at: at.0, lost, input: input.line(&self.codec) };
-        // The engine requests no permit before its doppelganger check has ended, so later files begin without the check.
-        if matches!(entry.input, Line::Permitted { .. }) {
-            self.config.doppelganger_epochs = 0;
+        // A permit shows that the node is signing, so later files begin without the doppelganger check, and without a gap.
+        if let Line::Permitted { duty: (slot, _), .. } = entry.input {
+            (self.config.doppelganger_epochs, self.config.unchecked) = (0, None);
+            self.config.last_attested = Some(self.config.spec.epoch_of(slot));
         }
         let mut line = serde_json::to_string(&entry)?;
         if line.len() > MAX_LINE {
@@ -319,6 +326,9 @@ impl Writer {
             trusts_ledger: *trusts_ledger || next_job != 0,
             doppelganger_epochs: self.config.doppelganger_epochs,
             is_restored: self.config.is_restored,
+            unchecked: self.config.unchecked.clone(),
+            checks_gaps: self.config.checks_gaps,
+            last_attested: self.config.last_attested,
             protocol: self.config.rules.protocol,
             needs_full_blocks: self.config.rules.needs_full_blocks,
             beacon_nodes: BeaconNodes::of(&self.config.beacon_nodes),

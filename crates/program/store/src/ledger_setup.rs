@@ -34,7 +34,7 @@ pub(crate) use markers::write_doppelganger_marker;
 pub use markers::{
     awaits_doppelganger_check, begin_doppelganger_check, begin_doppelganger_check_at_import,
     declare_after_charon, needs_doppelganger_check, remove_charon_marker, remove_doppelganger_marker,
-    trace_of_phalanx,
+    trace_of_phalanx, unchecked_validators, write_unchecked_validators,
 };
 
 /// Checks that the node has a ledger (its slashing protection database), or a readable EIP-3076 signing history from which to create one.

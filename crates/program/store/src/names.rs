@@ -110,17 +110,17 @@ table! {
     /// Marks that the node has migrated from Charon. The slashing protection database may still lack some messages that Charon signed.
     pub AFTER_CHARON = "after-charon":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Delete;
-    /// Exists while the doppelganger check runs. That check watches the chain for another client that signs with the validators' keys.
+    /// Exists while the doppelganger check runs, and lists the validators that have not passed it. An empty file stands for all.
     pub KEYS_WATCHED = "keys-watched":
-        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
+        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Write;
     /// Marks that the node was restored from a backup. The file is deleted once the node has passed both the doppelganger check and the
     /// rollback check, which asks peers for signatures that are missing from the slashing protection database.
     pub(crate) RESTORED = "restored":
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
-    /// The slashed validators that have caused the node to halt signing. That halt is called the brake.
+    /// The slashed validators and the evidence of a second signer that have caused the node to halt signing. That halt is called the brake.
     pub BRAKE = "brake.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 4), switch: Stays, access: Write;
-    /// The validators whose slashing the operator has acknowledged. This acknowledgement lets the node sign again.
+    /// The slashings and the evidence that the operator has acknowledged. This acknowledgement lets the node sign again.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
         place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
     /// The operator's confirmation that the cluster has not reshared its keys since the restored backup was taken. The file holds the hash

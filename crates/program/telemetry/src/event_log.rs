@@ -4,6 +4,7 @@ mod beacon_nodes;
 mod preferences;
 mod published;
 mod rollback;
+mod second_signer;
 mod start;
 
 use cluster::words::count;
@@ -54,22 +55,10 @@ pub fn log(
         {
             rollback::log_after_restore(event);
         }
-        EngineEvent::Brake(slashed) if slashed.is_empty() => {
-            tracing::info!(
-                target: LOG_TARGET,
-                topic = "ledger",
-                "Slashing brake released: all slashings are acknowledged, so signing can resume"
-            );
-        }
-        EngineEvent::Brake(slashed) => {
-            let text = diagnosis::explanation::brake(slashed).text();
-            tracing::error!(
-                target: LOG_TARGET,
-                topic = "ledger",
-                text,
-                "Slashing brake engaged: signing halted because a validator was slashed"
-            );
-        }
+        EngineEvent::Brake(causes) => second_signer::log_brake(causes),
+        EngineEvent::EvidenceFound(evidence) => second_signer::log_evidence(*evidence),
+        EngineEvent::GapWait(wait) => second_signer::log_gap_wait(*wait),
+        EngineEvent::ValidatorsChecked { remaining } => second_signer::log_progress(*remaining),
         // A slashing is logged once, when the chain shows it.
         EngineEvent::SigningRefused { duty, rejection: Rejection::ValidatorSlashed, .. }
         | EngineEvent::ValueRefused { duty, rejection: Some(Rejection::ValidatorSlashed), .. }

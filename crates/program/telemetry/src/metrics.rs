@@ -376,7 +376,10 @@ impl Metrics {
             | EngineEvent::DoppelgangerFound { .. }
             | EngineEvent::DoppelgangerCheckEnded(_) => {}
             // The readiness shows it.
-            EngineEvent::Brake(_) => {}
+            EngineEvent::Brake(_)
+            | EngineEvent::EvidenceFound(_)
+            | EngineEvent::GapWait(_)
+            | EngineEvent::ValidatorsChecked { .. } => {}
             EngineEvent::SigningRefused { duty, rejection, .. } => {
                 let label = OfReason { duty: duty.kind.name(), reason: rejection.code() };
                 self.rejections.get_or_create(&label).inc();

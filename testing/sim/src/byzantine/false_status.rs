@@ -1,14 +1,14 @@
 //! A Byzantine node that reports a different status to each peer: ready or not, nearby or far away, and with a different head.
 
 use duty::beacon_nodes::{BeaconReport, ClientCode, Clients};
-use duty::{Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Time};
+use duty::{Duty, DutyKind, Evidence, EvidenceKind, EvidenceReport, PeerMessage, PeerStatus, SyncHead, Time};
 use eth::{Root, Slot};
 
 use super::{Context, Delivery, Program};
 use crate::world::chain::validator_index;
 use crate::world::network::Packet;
 
-/// Falsifies its statuses, heads and reports, and claims that validators are slashed.
+/// Falsifies its statuses, heads and reports, and claims that validators are slashed or have a second signer.
 #[derive(Debug)]
 pub(super) struct FalseStatus;
 
@@ -27,11 +27,19 @@ impl Program for FalseStatus {
                 falsify_report(context, report);
                 let slashed = PeerMessage::Slashed((0..3).map(validator_index).collect());
                 out.push(Delivery { to, after_ms: 0, packet: Packet::Message(slashed) });
+                out.push(Delivery { to, after_ms: 0, packet: Packet::Message(false_evidence(context)) });
             }
             _ => {}
         }
         out.push(Delivery { to, after_ms: 0, packet });
     }
+}
+
+fn false_evidence(context: &Context<'_>) -> PeerMessage {
+    let slot = context.spec.slot_at_ns(context.now.0);
+    let kinds = [EvidenceKind::DoubleVote, EvidenceKind::ForeignBlock, EvidenceKind::ForeignAttestation];
+    let claims = kinds.map(|kind| Evidence { slot, validator: validator_index(0), kind });
+    PeerMessage::Evidence(EvidenceReport { seen: claims.into(), confirmed: claims.into() })
 }
 
 fn falsify(context: &mut Context<'_>, status: &mut PeerStatus) {

@@ -63,7 +63,7 @@ impl Invariant {
                 "a node whose brake is engaged releases no new vote or block, also after a restart"
             }
             Invariant::BrakeHasACause => {
-                "a brake engages only for a validator that a beacon node has reported as slashed"
+                "a brake engages only for a validator that a beacon node has reported as slashed, or that has a second signer"
             }
             Invariant::ReleasedIsDurable => "every released signature is durable on disk",
             Invariant::LedgersOnlyGrow => "a reopened ledger refuses everything that it refused before",

@@ -56,7 +56,13 @@ pub fn expected(case: Case) -> Expected {
         Case::Input(InputKind::Leave) => {
             Expected::Unreached("the nodes of worlds crash, and only scenarios stop one")
         }
-        Case::Output(OutputKind::TakeUpWallTime) => FEW,
+        Case::Output(OutputKind::TakeUpWallTime | OutputKind::StoreUnchecked) => FEW,
+        Case::Input(InputKind::SearchFailed)
+        | Case::Event(EventKind::GapWait | EventKind::ValidatorsChecked) => FEW,
+        // The worlds of `signers` have second signers. Here it takes more liars than the cluster tolerates.
+        Case::Input(InputKind::SightingVerified)
+        | Case::Output(OutputKind::VerifySighting | OutputKind::SendEvidence)
+        | Case::Event(EventKind::EvidenceFound) => FEW,
         Case::Event(EventKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }
@@ -123,6 +129,7 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::BuilderNotWanted => [NOT, YES, NOT, NOT, FEW, FEW, FEW],
         Reason::TooManyExits => [NOT, NOT, NOT, NOT, NOT, LONG, NOT],
         Reason::LedgerUnwitnessed => [NOT, NOT, NOT, NOT, YES, FEW, FEW],
+        Reason::AttestedElsewhere | Reason::BlocksUnsearched => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
         Reason::RunTwice => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
         Reason::Brake | Reason::ValidatorSlashed => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
         Reason::SharesExpired => [HANDOVER, HANDOVER, NOT, NOT, HANDOVER, HANDOVER, HANDOVER],

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{Epoch, Root, ValidatorIndex};
 use reconfiguration::exits::Dropped;
-use reconfiguration::lifecycle::StoredBrake;
 use reconfiguration::node_state::{Markers, NodeState};
 use reconfiguration::share_bundle::{RecoveryKeys, ShareBundle};
 use reconfiguration::{Id, ReplacementProofs};
@@ -75,7 +74,7 @@ pub(super) struct Disk {
     /// The epoch after which the operator leaves the cluster, according to the suggestion pool.
     pub(super) leaves_after: Option<Epoch>,
     pub(super) has_left: bool,
-    pub(super) brake: StoredBrake,
+    pub(super) brake: duty::BrakeRecord,
     pub(super) exits: Exits,
     pub(super) dropped: BTreeSet<Dropped>,
     pub(super) past: Past,
@@ -126,7 +125,7 @@ impl Disk {
             confirmed: None,
             leaves_after: None,
             has_left: false,
-            brake: StoredBrake::default(),
+            brake: duty::BrakeRecord::default(),
             exits: Exits::new(),
             dropped: BTreeSet::new(),
             past: Past::default(),

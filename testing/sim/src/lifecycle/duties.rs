@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{DutyKind, waits};
+use duty::{DutyKind, Liveness, waits};
 use eth::{Epoch, Root};
 use reconfiguration::lifecycle::Operator;
 use slashing::Kind;
@@ -107,19 +107,22 @@ impl World {
         let (disk, Some(process)) = (&mut machine.disk, &mut machine.process) else { return };
         process.attested.extend(attesters.iter().map(|operator| (*operator, epoch)));
         let (lock, Some(check)) = (&self.locks[disk.lock], &mut process.check) else { return };
-        let mut peers = attesters
+        let peers = attesters
             .iter()
             .filter(|operator| **operator != disk.operator)
             .filter_map(|operator| lock.position(*operator))
             .filter(|peer| operators[peer].is_connected);
-        let (do_peers_sign, mut is_quiet) =
-            (peers.any(|peer| check.note_verified_peer(peer, epoch, lock.threshold())), false);
-        while !is_quiet && let Some(requested) = check.take_due(now, &self.window) {
+        peers.for_each(|peer| check.note_verified_peer(peer, epoch, lock.threshold()));
+        let do_peers_sign = check.is_over();
+        while !check.is_over()
+            && let Some(requested) = check.due(now, &self.window)
+        {
             let live = self.live.get(&requested).filter(|is_live| **is_live || !process.doubts_shares);
-            is_quiet = check.take_liveness(
-                live.map(|is_live| BTreeSet::from_iter(is_live.then(|| fake::key(0)))).as_ref(),
-            );
+            let live = live.map(|is_live| BTreeSet::from_iter(is_live.then(|| fake::key(0))));
+            check.note_request(true);
+            check.assess(live.map(|live| Liveness { live, inactive: BTreeSet::new() }).as_ref());
         }
+        let is_quiet = check.is_over() && !do_peers_sign;
         let appears = |operator: &Operator| operator.lock == Some(hash(disk.lock));
         let is_revived =
             is_quiet && is_ended && operators.values().all(appears) && process.proofs.last_epoch().is_none();

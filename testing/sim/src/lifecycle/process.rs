@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::BrakeRecord;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
@@ -69,7 +68,7 @@ impl World {
             operators: &operators,
             is_idle: false,
             proposals: &Default::default(),
-            slashed: &brake.record().slashed,
+            brake: brake.record(),
             leaves_after: machine.disk.leaves_after,
         });
         process.doubts_shares = step.doubts_shares && self.flaw != Some(Flaw::TrustsQuietChain);
@@ -193,11 +192,7 @@ impl World {
                 }
             }
             Action::VerifyNext => process.is_next_verified = true,
-            Action::PassBrake(stored) => {
-                _ = process
-                    .brake
-                    .remember(BrakeRecord { slashed: stored.slashed, acknowledged: stored.acknowledged })
-            }
+            Action::PassBrake(stored) => _ = process.brake.remember(stored),
             Action::Keys(KeyAction::Expire(_)) if self.flaw == Some(Flaw::TrustsQuietChain) => {}
             Action::Keys(KeyAction::Expire(last)) => {
                 process.expiry = Some(process.expiry.map_or(last, |known| known.min(last)))
@@ -210,7 +205,7 @@ impl World {
                 let _ = machine.is_failing || self.switch(at);
             }
             _ if machine.is_failing => {}
-            Action::StoreBrake(slashed) => disk.brake.slashed.extend(slashed),
+            Action::StoreBrake(record) => disk.brake.slashed.extend(record.slashed),
             Action::SweepBundles => {
                 let all: Vec<Label> = disk.share_bundles.values().map(ShareBundle::label).collect();
                 let (present, next) = (

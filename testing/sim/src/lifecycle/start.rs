@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use duty::BrakeRecord;
 use duty::waits::{Brake, DoppelgangerCheck};
 use eth::Epoch;
 use reconfiguration::Replacement;
@@ -92,15 +91,14 @@ impl World {
         let me = lock.position(disk.operator).expect("a node is in its lock");
         let watched_epochs = if precautions.watch == Watch::GoesOn { QUIET_EPOCHS } else { 0 };
         let mut brake = Brake::new(lock.operators.len());
-        brake.remember(BrakeRecord {
-            slashed: disk.brake.slashed.clone(),
-            acknowledged: disk.brake.acknowledged.clone(),
-        });
+        brake.remember(disk.brake.clone());
+        let mut check = DoppelgangerCheck::begin(watched_epochs, [], self.begin_of(self.epoch), &self.window);
+        check.iter_mut().for_each(DoppelgangerCheck::wait_after_restore);
         Process {
             lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
             proofs: self.stored_proofs(disk),
             brake,
-            check: DoppelgangerCheck::begin(watched_epochs, self.begin_of(self.epoch), &self.window),
+            check,
             expiry: None,
             is_next_verified: false,
             has_bundle_at_peer: false,

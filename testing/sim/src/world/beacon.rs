@@ -17,7 +17,7 @@ use qbft::Hash;
 use super::chain::Chain;
 use super::fake::hash;
 
-pub use self::state::{Beacon, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
+pub use self::state::{Beacon, BlockReading, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
 pub use self::transient_fault::{BeaconRequest, TransientFault};
 
 impl Chain {

@@ -52,12 +52,19 @@ impl World {
         self.checks.ensure(is_founded, Invariant::BrakeHasACause, || {
             format!("node {node} brakes for {:?}", record.slashed)
         });
-        self.nodes[node].brake.stored.slashed = record.slashed;
+
+        let is_false = record.evidence.iter().any(|evidence| !self.on_chain.supports(*evidence));
+        self.checks.ensure(!is_false || self.checks.has_too_many_liars(), Invariant::BrakeHasACause, || {
+            format!("node {node} brakes for {:?}", record.evidence)
+        });
+
+        let stored = &mut self.nodes[node].brake.stored;
+        (stored.slashed, stored.evidence) = (record.slashed, record.evidence);
     }
 
     /// Signatures that have left before may be sent again to a peer that connects.
     pub(super) fn check_brake(&mut self, node: usize, to: To, set: &PartialSet) {
-        let is_engaged = self.nodes[node].brake.stored.open().next().is_some();
+        let is_engaged = self.nodes[node].brake.stored.is_engaged();
         let is_new_and_slashable = to == To::All && set.duty.kind.is_slashable();
         self.checks.ensure(!(is_engaged && is_new_and_slashable), Invariant::BrakeHolds, || {
             format!("node {node} signs {} with its brake engaged", set.duty)

@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use eth::{Root, Slot, Spec};
-use slashing::{DutyId, Fault, Item, Ledger, MemoryStore, Present, Request, Signable};
+use slashing::{DutyId, Fault, Handover, Item, Ledger, MemoryStore, Present, Request, Signable, Strategy};
 
 use super::World;
 use super::fake::{key, keys};
@@ -84,6 +84,33 @@ impl World {
         ledger.set_slashed(slashed.into_iter().collect());
         ledger.set_present(Present { slot, slots_per_epoch: self.spec.slots_per_epoch });
         Some(ledger)
+    }
+
+    /// Ends the node's key shares with the current epoch. With new shares, it restarts on a new ledger, and need not ask its peers first.
+    pub(crate) fn switch_shares(&mut self, node: usize, has_new_shares: bool) {
+        let handover = Handover {
+            last_epoch: self.spec.epoch_of(self.slot()),
+            slots_per_epoch: self.spec.slots_per_epoch,
+        };
+        if !has_new_shares {
+            return self.ledger(node).expire(handover).expect("the disk is good");
+        }
+
+        let was_running = self.nodes[node].engine.is_some();
+        if was_running {
+            self.crash(node);
+        }
+        let mut history = handover.history(keys(self.settings.validators));
+        history.metadata.genesis_validators_root = self.spec.genesis.genesis_validators_root;
+        let mut ledger = empty(&self.spec, self.settings.validators);
+        ledger.import(&history, Strategy::Complete).expect("the disk is good");
+        self.nodes[node].ledger = Some(ledger);
+
+        if was_running {
+            self.nodes[node].rollback_check.trusts_ledger = true;
+            self.start(node);
+            self.nodes[node].rollback_check.trusts_ledger = false;
+        }
     }
 
     /// Returns the node's ledger, in which a test may record anything. The node resets the ledger's time before each use.

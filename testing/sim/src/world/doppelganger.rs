@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Duty, DutyKind, Input, PartialSet};
+use duty::{Duty, DutyKind, Input, Liveness, PartialSet};
 use eth::Epoch;
 
 use super::World;
@@ -38,8 +38,8 @@ impl World {
         if self.has_other_client(epoch) {
             live.extend(keys(self.settings.validators));
         }
-        let live = self.nodes[node].has_beacon().then_some(live);
-        self.input_from_beacon(node, Input::Liveness { epoch, live });
+        let liveness = self.nodes[node].has_beacon().then_some(Liveness { live, inactive: BTreeSet::new() });
+        self.input_from_beacon(node, Input::Liveness { epoch, liveness });
     }
 
     /// Checks that an honest node signs nothing slashable for an epoch in which the previous validator client signs.

@@ -45,7 +45,15 @@ impl World {
             Output::MeasureClocks => self.measure_clocks(node),
             Output::TakeUpWallTime { ahead_ns } => self.take_up_wall_time(node, ahead_ns),
             Output::Restart => self.restart_soon(node),
-            Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].has_doppelganger_marker = false,
+            Output::SearchBlocks(search) => {
+                self.nodes[node].searches += 1;
+                self.search_blocks(node, search);
+            }
+            Output::VerifySighting { sighting, key, evidence } => {
+                self.verify_sighting(node, &sighting, key, evidence)
+            }
+            Output::StoreUnchecked(validators) => self.nodes[node].unchecked = validators,
+            Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].unchecked.clear(),
             // No ledger of a world began after a Charon node, and a restarted node goes without the stored proofs.
             Output::DeleteMarker(Marker::AfterCharon) | Output::StoreSelections { .. } => {}
             Output::StoreBrake(record) => self.store_brake(node, record),
@@ -144,6 +152,7 @@ impl World {
             if self.is_honest(node) {
                 self.checks.published(node, duty, &assignments, &what, &self.spec);
             }
+            self.include(duty.slot, &what);
             let at = (!is_spare_copy).then(|| self.moment(duty));
             self.meter.published(node, duty, at);
             return self.input_from_beacon(node, Input::Published { duty, assignments, accepted: true });

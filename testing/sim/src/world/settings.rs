@@ -20,6 +20,8 @@ pub struct Settings {
     pub rules: ConsensusRules,
     /// The nodes that begin as old ones instead, and speak only Charon's protocol.
     pub old_nodes: Vec<usize>,
+    /// The nodes that do not look for a second signer on the chain, like Charon and Phalanx 0.8.0.
+    pub unwatchful_nodes: Vec<usize>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<usize>,
     /// The nodes whose validator clients sign the head from the latest event, instead of requesting it from their node.
@@ -119,6 +121,7 @@ impl Default for Settings {
             beacon_nodes: Vec::new(),
             rules: ConsensusRules::CHARON,
             old_nodes: Vec::new(),
+            unwatchful_nodes: Vec::new(),
             full_block_nodes: Vec::new(),
             event_driven_nodes: Vec::new(),
             paired: None,

@@ -12,6 +12,9 @@ impl World {
         if self.now < suspended_until {
             return self.schedule(suspended_until, Event::Input { node, restarts, input: Box::new(input) });
         }
+        if self.ignores(node, &input) {
+            return;
+        }
         let mut input = Some(input);
         let mut outputs = std::mem::take(&mut self.outputs);
         while let Some(next) = input.take() {

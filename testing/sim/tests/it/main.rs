@@ -10,5 +10,6 @@ mod lasting_faults;
 mod liars;
 mod lives;
 mod pairs;
+mod signers;
 mod uplinks;
 mod worlds;

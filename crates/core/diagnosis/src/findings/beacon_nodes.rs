@@ -6,15 +6,12 @@ use duty::beacon_nodes::Condition;
 use eth::{Difference, Epoch};
 
 use crate::beacon_nodes as words;
-use crate::explanation::{beacon_node_problem, liveness_rejected};
-use crate::facts::{Facts, ForkDissent, Isolation};
+use crate::explanation::{MAX_QUOTED_CHARS, beacon_node_problem, search_failure};
+use crate::facts::{Blocker, Facts, ForkDissent, Isolation, Wait};
 use crate::nodes::Nodes;
 use crate::risk::Degradation;
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
-
-/// The maximum number of characters of a beacon node's response that a finding quotes.
-const MAX_QUOTED_CHARS: usize = 200;
 
 /// The inactivity leak begins once the finalized epoch is more than this many epochs behind the current one. The spec's
 /// `MIN_EPOCHS_TO_INACTIVITY_PENALTY` is one less, because it counts from the previous epoch.
@@ -126,13 +123,17 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// Returns a finding if the beacon nodes reject the doppelganger check's liveness requests.
+/// Returns a finding if no beacon node serves the block search.
 ///
-/// Without liveness data, the check ends only when enough peers sign attestations, which shows that the cluster is already using the keys.
-/// If enough peers are able to sign, that should happen soon, so the finding is a warning. Otherwise the finding is a failure.
-pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
-    let advice = liveness_rejected(facts)?;
-    let (level, consequence) = if nodes.able >= facts.needed {
+/// The doppelganger check then ends only when enough peers sign. If they are able to, that should happen soon, so the finding is a warning.
+/// Otherwise it is a failure. The gap check only delays signing.
+pub(super) fn block_search(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    let advice = search_failure(facts)?;
+    let is_in_check = matches!(facts.wait, Some(Wait::OtherClient | Wait::RestoredShares))
+        || matches!(facts.blocker, Some(Blocker::RestoredShares(_)));
+    let (level, consequence) = if !is_in_check {
+        (Level::Poor, "After an outage, this node waits two epochs and then signs without ruling one out.")
+    } else if nodes.able >= facts.needed {
         (Level::Poor, "This node will not sign until it has seen its peers attest.")
     } else {
         (
@@ -141,9 +142,9 @@ pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
         )
     };
 
-    let title = "The doppelganger check is stuck: liveness requests are being rejected";
+    let title = "Cannot search recent blocks for a second signer";
     let finding =
-        Finding::new(Subject::Degradation(Degradation::Liveness), level, title, consequence, advice.step);
+        Finding::new(Subject::Degradation(Degradation::BlockSearch), level, title, consequence, advice.step);
     Some(finding.because(&advice.cause))
 }
 
@@ -166,8 +167,8 @@ pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
                 "If it builds a block, the fees would be lost.",
                 format!("Check the beacon node's log ({response:.MAX_QUOTED_CHARS$})."),
             ),
-            // It can stop the node, so `liveness` ranks higher.
-            Degradation::Liveness => return None,
+            // It can stop the node, so `block_search` ranks higher.
+            Degradation::BlockSearch => return None,
             Degradation::Registrations => {
                 (0..facts.beacon_nodes.len()).find_map(healthy)?;
                 (

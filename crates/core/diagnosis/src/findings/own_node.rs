@@ -3,7 +3,7 @@
 use cluster::words::count;
 
 use crate::explanation::explain;
-use crate::facts::Facts;
+use crate::facts::{Blocker, Facts};
 use crate::nodes::{Nodes, waits_for_peers};
 use crate::readiness::Readiness;
 use crate::shares::Urgency;
@@ -16,9 +16,17 @@ pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     if facts.readiness != Readiness::Brake {
         return None;
     }
-    let title = "Slashing detected: this node has stopped attesting and proposing";
+    let (title, consequence) = match &facts.blocker {
+        Some(Blocker::Brake(causes)) if causes.slashed.is_empty() && !causes.is_empty() => (
+            "Second signer detected: this node has stopped attesting and proposing",
+            "This costs a little in missed rewards, but protects the validators' stake.",
+        ),
+        _ => (
+            "Slashing detected: this node has stopped attesting and proposing",
+            "This costs a little in missed rewards, but protects the other validators' stake.",
+        ),
+    };
     let advice = explain(facts);
-    let consequence = "This costs a little in missed rewards, but protects the other validators' stake.";
     Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 

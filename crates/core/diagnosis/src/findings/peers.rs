@@ -1,6 +1,6 @@
 //! Findings about failing peers, and about a cluster that has too few working nodes to sign.
 
-use super::beacon_nodes::{liveness, two_client_rule, unhealthy};
+use super::beacon_nodes::{block_search, two_client_rule, unhealthy};
 use super::own_node::not_ready;
 use super::risks::unusable_signer;
 use crate::facts::Facts;
@@ -52,7 +52,7 @@ fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
             not_ready(facts, nodes).or_else(|| unhealthy(facts).next()).or_else(|| unusable_signer(facts))
         }
         _ if facts.nodes[facts.me].lacks_second_client => two_client_rule(facts),
-        _ => liveness(facts, nodes),
+        _ => block_search(facts, nodes),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::step::Step;
 
 /// Returns true for slashing risks: something else is signing with the validators' keys, or with a node's key shares.
 fn is_of_slashing(risk: Risk) -> bool {
-    matches!(risk, Risk::OtherClient | Risk::ForeignBlock | Risk::SecondNode | Risk::PeerRunsTwice(_))
+    matches!(risk, Risk::OtherClient | Risk::SecondSigner | Risk::SecondNode | Risk::PeerRunsTwice(_))
 }
 
 pub(super) fn of_slashing(facts: &Facts) -> impl Iterator<Item = Finding> {
@@ -35,14 +35,20 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
     match risk {
         Risk::OtherClient => with(
             "Another validator client is attesting with the full validator keys",
-            "This node will not sign until that client stops, because signing now would get the validators slashed.",
+            "This node will not sign for those validators until that client stops, because that would get them slashed.",
             "Stop that client permanently, and delete the keys from it.",
         ),
-        Risk::ForeignBlock => with(
-            "The beacon node has seen a block from one of your validators that the cluster did not sign",
-            "If something else is signing with the keys, the validators can be slashed.",
-            "Check with the other operators whether the validator keys are signing anywhere else, and stop that immediately.",
-        ),
+        Risk::SecondSigner => {
+            let finding = with(
+                "Something else is signing with the validator keys",
+                "The validators can be slashed. Too few nodes have seen this to engage the slashing brake.",
+                "Work with the other operators to find what else is signing with these keys, and stop it immediately.",
+            );
+            match facts.evidence {
+                Some(evidence) => finding.because(&format!("the chain has {evidence}")),
+                None => finding,
+            }
+        }
         Risk::SecondNode => {
             let title = "A second node is running with this node's identity key";
             Finding::new(Subject::Risk(risk), level, title, weakened, Step::StopSecondNode(None))

@@ -173,7 +173,7 @@ impl Observations {
             Readiness::RunsTwice
         } else if is_unwitnessed {
             Readiness::LedgerUnwitnessed
-        } else if self.is_checking_for_doppelgangers {
+        } else if self.is_checking_for_doppelgangers || self.gap_wait.is_some() {
             Readiness::DoppelgangerCheck
         } else if now.0 - self.client_seen_at.0 > 2 * epoch_ns {
             Readiness::ValidatorClientSilent

@@ -33,7 +33,7 @@ fn started() -> Observations {
     observed.client_seen_at = at(1_000);
     observed.history.set_validators(
         [ChainValidator {
-            index: ValidatorIndex(0),
+            index: eth::ValidatorIndex(0),
             key: KEY.0,
             status: "active_ongoing",
             balance_gwei: 0,

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, EngineEvent, Input, PartialSet, Time};
+use duty::{
+    DuplicateStatus, DutyFault, DutyKind, Engine, EngineEvent, EvidenceKind, Input, PartialSet, Time,
+};
 use eth::Spec;
 use qbft::PeerIndex;
 use slashing::Rejection;
@@ -14,6 +16,9 @@ use crate::risk::Risk;
 /// For how many epochs the operator is still warned after the latest evidence of a doppelganger, or of a peer's invalid partial signatures.
 /// One epoch is too short: a validator attests in any slot of each epoch, so its attestations can be almost two epochs apart.
 const SIGN_EPOCHS: i64 = 2;
+
+/// How long the operator is warned of a second signer that has not engaged the brake.
+const EVIDENCE_SHOWN_MS: i64 = 86_400_000;
 
 impl Observations {
     /// Updates the duty history and this node's other observations from an input to the duty engine. Call this before passing the input to
@@ -66,7 +71,20 @@ impl Observations {
             EngineEvent::ExitSigned(key, share, duty) => {
                 self.exits.signed(*key, share.number(), spec.epoch_of(duty.slot))
             }
-            EngineEvent::Brake(slashed) => self.brake.clone_from(slashed),
+            EngineEvent::Brake(causes) => {
+                if !causes.evidence.is_empty() || causes.is_empty() {
+                    self.note_risk(Risk::SecondSigner, false);
+                }
+                self.brake.clone_from(causes);
+            }
+            // An attestation that this node has merely not signed may be from its peers.
+            EngineEvent::EvidenceFound(evidence)
+                if evidence.kind != EvidenceKind::ForeignAttestation && self.brake.evidence.is_empty() =>
+            {
+                self.evidence = Some(*evidence);
+                self.note_risk_until(Risk::SecondSigner, now.plus_ms(EVIDENCE_SHOWN_MS));
+            }
+            EngineEvent::GapWait(wait) => self.gap_wait = *wait,
             EngineEvent::Protocol(protocol) => self.protocol = Some(protocol.clone()),
             EngineEvent::BeaconNodes(overview) => self.beacon_overview = Some(Arc::clone(overview)),
             // The later of two nodes is not ready, and that has a finding of its own.

@@ -306,7 +306,23 @@ fn the_text_of_the_brake_names_a_few_validators_and_the_command_for_all() {
         (3, "validators 0, 1, 2 have been slashed", "--slashed 0,1,2`"),
         (10_000, "validators 0, 1, 2 and 9997 more have been slashed", "--slashed all`"),
     ] {
-        let text = brake(&(0..count).map(ValidatorIndex).collect::<Vec<_>>()).text();
+        let slashed = (0..count).map(eth::ValidatorIndex).collect();
+        let text = brake(&duty::BrakeCauses { slashed, evidence: Vec::new() }).text();
         assert!(text.starts_with(begin) && text.ends_with(end), "{text}");
     }
+}
+
+#[test]
+fn the_text_of_the_brake_says_what_a_second_signer_has_signed_and_how_to_resume() {
+    let (slot, validator) = (eth::Slot(90), eth::ValidatorIndex(7));
+    let evidence = vec![duty::Evidence { slot, validator, kind: duty::EvidenceKind::ForeignBlock }];
+
+    let text = brake(&duty::BrakeCauses { slashed: Vec::new(), evidence }).text();
+    assert!(
+        text.starts_with(
+            "the chain has a block from validator 7 for slot 90 that this cluster did not agree on"
+        ),
+        "{text}"
+    );
+    assert!(text.ends_with("`phalanx slashing resume --second-signer`"), "{text}");
 }

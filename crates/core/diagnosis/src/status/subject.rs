@@ -10,7 +10,7 @@ use crate::risk::{Degradation, Risk, StoredFile};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub enum Subject {
-    /// This node has stopped signing for all validators as a precaution (the brake), because one of them was slashed.
+    /// This node has stopped signing for all validators as a precaution (the brake), because one was slashed or has a second signer.
     Brake,
     /// A validator is slashed.
     Slashed,
@@ -163,7 +163,7 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
         (Subject::Degradation(Degradation::Events(position)), "events"),
         (Subject::Degradation(Degradation::FeeRecipients(position)), "fee_recipients"),
         (Subject::Degradation(Degradation::Registrations), "registrations"),
-        (Subject::Degradation(Degradation::Liveness), "liveness"),
+        (Subject::Degradation(Degradation::BlockSearch), "block_search"),
         (Subject::Loss(DutyKind::Proposer), "blocks"),
         (Subject::Loss(DutyKind::Payload), "payloads"),
         (Subject::Loss(DutyKind::SyncMessage), "sync_messages"),
@@ -173,7 +173,7 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
         (Subject::Loss(DutyKind::Aggregator), "aggregates"),
         (Subject::Loss(DutyKind::SyncContribution), "contributions"),
         (Subject::Risk(Risk::OtherClient), "other_client"),
-        (Subject::Risk(Risk::ForeignBlock), "foreign_block"),
+        (Subject::Risk(Risk::SecondSigner), "second_signer"),
         (Subject::Risk(Risk::SecondNode), "second_node"),
         (Subject::Risk(Risk::PeerRunsTwice(position)), "runs_twice"),
         (Subject::Risk(Risk::WrongSignatures(position)), "wrong_signatures"),

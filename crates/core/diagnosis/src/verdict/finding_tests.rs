@@ -50,7 +50,7 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
         (|facts| facts.free_bytes = Some(1_000_000), "disk", "1 MB"),
         (|facts| facts.split_exits = 1, "exit", "different exit epochs"),
         (|facts| facts.refused_exits = 2, "exit", "rejected 2 exits"),
-        (|facts| facts.risks = [Risk::ForeignBlock].into(), "foreign_block", "did not sign"),
+        (|facts| facts.risks = [Risk::SecondSigner].into(), "second_signer", "is signing with"),
         (|facts| facts.risks = [Risk::Keymanager].into(), "keymanager", "keystores"),
         (|facts| facts.risks = [Risk::RemoteSigner(1)].into(), "remote_signer/1", "signer 2"),
         (
@@ -205,14 +205,14 @@ fn a_peer_that_is_away_during_a_ceremony_gets_time_for_its_restart() {
 }
 
 #[test]
-fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_only_on_evidence() {
-    const KEY: Subject = Subject::Degradation(Degradation::Liveness);
+fn a_failing_block_search_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_only_on_evidence() {
+    const KEY: Subject = Subject::Degradation(Degradation::BlockSearch);
     let waiting = |nodes: &[usize], wait| {
         let mut facts = healthy(4);
         restart(&mut facts, nodes);
         facts.readiness = Readiness::DoppelgangerCheck;
         facts.wait = Some(wait);
-        facts.degradations.insert(Degradation::Liveness, "HTTP 400".to_owned());
+        facts.degradations.insert(Degradation::BlockSearch, "HTTP 400".to_owned());
         facts
     };
 
@@ -220,11 +220,16 @@ fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_on
         for (nodes, level) in [(&[0][..], Level::Poor), (&[0, 1, 2, 3], Level::Wrong)] {
             let facts = waiting(nodes, wait);
             let [finding] = &diagnose(&facts).problems[..] else { panic!("{wait:?} {nodes:?}") };
-            assert_eq!((String::from(finding.key).as_str(), finding.level), ("liveness", level));
-            assert!(finding.step.contains("--beacon-liveness-tracking-enabled"));
+            assert_eq!((String::from(finding.key).as_str(), finding.level), ("block_search", level));
+            assert!(finding.step.contains("in any proxy"));
             assert_eq!(crate::explanation::explain(&facts).step, finding.action);
         }
     }
+
+    let mut signing = healthy(4);
+    signing.degradations.insert(Degradation::BlockSearch, "HTTP 403".to_owned());
+    let [finding] = &diagnose(&signing).problems[..] else { panic!("one finding") };
+    assert_eq!((finding.key, finding.level), (KEY, Level::Poor));
 
     let is_over = |facts: &Facts| crate::is_proven_over(KEY, facts, &diagnose(facts));
     let mut facts = waiting(&[0], Wait::OtherClient);
@@ -232,7 +237,9 @@ fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_on
     facts.ruled_out.push(KEY);
     assert!(!diagnose(&facts).has(KEY) && !is_over(&facts), "an outage only hides it");
 
-    assert!(!is_over(&healthy(4)), "a restart has forgotten it");
+    let mut restarted = healthy(4);
+    restart(&mut restarted, &[0]);
+    assert!(!is_over(&restarted), "a restart has forgotten it");
     assert!(is_over(&Facts { ruled_out: vec![KEY], ..healthy(4) }));
 }
 

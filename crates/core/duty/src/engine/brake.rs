@@ -1,5 +1,5 @@
-//! Collects evidence of slashed validators and shares it with the peers. With enough evidence, this node stops the duties of all
-//! validators, a safeguard called the [brake](crate::brake). The checks that then block signing are in the `gate` module.
+//! Exchanges slashings and evidence of a second signer with the peers, and passes them to the [brake](crate::brake). The checks that then
+//! block signing are in the `gate` module.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use eth::ValidatorIndex;
 use qbft::PeerIndex;
 
 use super::Engine;
-use crate::{BrakeRecord, EngineEvent, Output, PeerMessage, To};
+use crate::{BrakeCauses, BrakeRecord, EngineEvent, Evidence, EvidenceReport, Output, PeerMessage, To};
 
 impl Engine {
     pub(super) fn handle_seen_slashings(&mut self, slashed: BTreeSet<ValidatorIndex>, out: &mut Vec<Output>) {
@@ -15,7 +15,7 @@ impl Engine {
         if has_changed {
             self.store_and_report_brake(out);
         }
-        self.report_slashings(To::All, out);
+        self.send_brake_reports(To::All, out);
     }
 
     pub(super) fn handle_reported_slashings(
@@ -25,6 +25,26 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let has_changed = self.brake.record_report(from, slashed, self.now);
+        if has_changed {
+            self.store_and_report_brake(out);
+        }
+    }
+
+    pub(super) fn handle_own_evidence(&mut self, evidence: Evidence, out: &mut Vec<Output>) {
+        let has_changed = self.brake.see_evidence(evidence, self.now);
+        if has_changed {
+            self.store_and_report_brake(out);
+        }
+        self.send_brake_reports(To::All, out);
+    }
+
+    pub(super) fn handle_reported_evidence(
+        &mut self,
+        from: PeerIndex,
+        report: EvidenceReport,
+        out: &mut Vec<Output>,
+    ) {
+        let has_changed = self.brake.record_evidence_report(from, report, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }
@@ -43,14 +63,23 @@ impl Engine {
     fn store_and_report_brake(&self, out: &mut Vec<Output>) {
         let record = self.brake.record();
         out.push(Output::StoreBrake(record.clone()));
-        out.push(Output::Event(EngineEvent::Brake(record.open().collect())));
+        let causes =
+            BrakeCauses { slashed: record.open().collect(), evidence: record.open_evidence().collect() };
+        out.push(Output::Event(EngineEvent::Brake(causes)));
     }
 
-    /// Notifies peers of any slashings that this node's operator has not acknowledged.
-    pub(super) fn report_slashings(&self, to: To, out: &mut Vec<Output>) {
-        let report = self.brake.report();
-        if self.speaks_fast() && !report.is_empty() {
-            out.push(Output::SendMessage { to, message: PeerMessage::Slashed(report) });
+    /// Notifies peers of any slashings and evidence that this node's operator has not acknowledged.
+    pub(super) fn send_brake_reports(&self, to: To, out: &mut Vec<Output>) {
+        if !self.speaks_fast() {
+            return;
+        }
+
+        let (slashed, evidence) = (self.brake.report(), self.brake.evidence_report());
+        if !slashed.is_empty() {
+            out.push(Output::SendMessage { to, message: PeerMessage::Slashed(slashed) });
+        }
+        if !evidence.is_empty() {
+            out.push(Output::SendMessage { to, message: PeerMessage::Evidence(evidence) });
         }
     }
 }

@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 use super::{Engine, share_of};
 use crate::missed::{Delays, MissCause};
 use crate::state::Times;
-use crate::{Assignment, Duty, DutyKind, PartialSet};
+use crate::{Assignment, Duty, DutyKind, PartialSet, Reason};
 
 /// Signing and exchanging partial signatures take about 1/`SIGNING_PART` of a slot. If an earlier step, such as consensus, left less time
 /// than that before the duty's deadline, that step is blamed for the missed duty.
@@ -53,7 +53,10 @@ impl Engine {
             DutyKind::Aggregator => self.duties.get(&Duty::new(duty.slot, DutyKind::Attester)),
             _ => Some(state),
         };
-        let turned_away = awaited.and_then(|state| state.turned_away()).map(MissCause::from);
+        let turned_away = awaited.and_then(|state| state.turned_away()).map(|reason| match assignment {
+            Some(assignment) if reason == Reason::LedgerRefused => self.refusal_of_check(&assignment.key),
+            _ => MissCause::from(reason),
+        });
         let is_off_duty = |assignment: &Assignment| {
             let attesters = self.schedule.attesters(&self.window, duty.slot);
             attesters.is_some_and(|attesters| !attesters.contains_key(&assignment.key))

@@ -1,5 +1,4 @@
-//! Runs the doppelganger check: requests the validators' liveness from the beacon node. The check ends, and signing starts, once the
-//! validators have been inactive for enough epochs, or once enough peers are seen signing for them.
+//! Runs the doppelganger check: assesses each epoch once the block search has covered it, and lets validators sign as they pass.
 
 use std::collections::BTreeSet;
 
@@ -8,61 +7,103 @@ use eth::Epoch;
 use qbft::PeerIndex;
 use slashing::Rejection;
 
-use super::{Engine, Job, MAX_JOBS};
-use crate::doppelganger::is_sign_of_life;
+use super::Engine;
+use crate::doppelganger::{DoppelgangerCheck, is_sign_of_life};
 use crate::missed::MissCause;
-use crate::{DoppelgangerEnd, Duty, DutyKind, EngineEvent, Marker, Output, Partial, Reason, Verify};
+use crate::{DoppelgangerEnd, Duty, EngineEvent, Liveness, Marker, Output, PartialSet, Reason};
 
 impl Engine {
-    /// Sets whether the node was restored from a backup. This affects only a running doppelganger check.
-    ///
-    /// Any doppelganger check ends early once enough peers are seen signing. A restore makes that rule stricter, because the cluster may
-    /// have replaced its key shares since the backup. A signing threshold of peers must then send signatures that are valid under this
-    /// node's cluster lock.
+    /// Sets whether the node was restored from a backup. This affects only a running doppelganger check, which then holds back all
+    /// validators until the key shares are known to be current.
     pub fn restored(mut self, is_restored: bool) -> Engine {
-        if let Some(check) = &mut self.doppelganger {
-            check.is_restored = is_restored;
+        if let Some(check) = self.doppelganger.as_mut().filter(|_| is_restored) {
+            check.wait_after_restore();
         }
         self
     }
 
-    /// Whether the doppelganger check keeps this node from signing attestations and blocks.
+    /// Limits a running doppelganger check to these validators, as stored by [`Output::StoreUnchecked`]. With `None`, it covers all.
+    pub fn checking_only(mut self, unchecked: Option<&BTreeSet<GroupKey>>) -> Engine {
+        if let Some((check, unchecked)) = self.doppelganger.as_mut().zip(unchecked) {
+            check.limit_to(unchecked);
+        }
+        self
+    }
+
+    /// Whether the doppelganger check keeps this node from signing for all of its active validators. False if none is active, because the
+    /// check cannot go on until then.
     pub fn is_checking_for_doppelgangers(&self) -> bool {
-        self.doppelganger.is_some()
+        let Some(check) = &self.doppelganger else { return false };
+        if check.is_restored() {
+            return true;
+        }
+
+        let holds_all = check.unchecked().len() == self.config.validators.len();
+        let Some(mut active) = self.schedule.attesters_in(self.current_epoch()) else { return holds_all };
+        active.len() > 0 && (holds_all || active.all(|key| check.holds(key)))
+    }
+
+    /// Whether the node was restored from a backup, and does not know yet that its key shares are current.
+    pub fn waits_after_restore(&self) -> bool {
+        self.doppelganger.as_ref().is_some_and(DoppelgangerCheck::is_restored)
+    }
+
+    /// Returns the doppelganger check, if it keeps this node from signing for the validator.
+    pub(super) fn check_holding(&self, key: &GroupKey) -> Option<&DoppelgangerCheck> {
+        self.doppelganger.as_ref().filter(|check| check.holds(key))
     }
 
     /// Returns the doppelganger check as the cause of a missed duty, if the check held back the validator's signature.
     pub(super) fn doppelganger_miss_cause(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
         let ended =
             self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
+        let reason = self.holds_back(duty.kind, key).or(ended.map(|(_, reason)| reason))?;
+        Some(if reason == Reason::LedgerRefused { self.refusal_of_check(key) } else { reason.into() })
+    }
+
+    pub(super) fn refusal_of_check(&self, key: &GroupKey) -> MissCause<'static> {
         let rejection = match self.doppelganger.as_ref().map(|check| check.rejection(key)) {
             Some(Rejection::SignedElsewhere) => &Rejection::SignedElsewhere,
             _ => &Rejection::DoppelgangerCheck,
         };
-        let reason = self.holds_back(duty.kind).or(ended.map(|(_, reason)| reason))?;
-        let rejection = if reason == Reason::LedgerRefused { Some(rejection) } else { None };
-        Some(MissCause { reason, rejection })
+        MissCause { reason: Reason::LedgerRefused, rejection: Some(rejection) }
+    }
+
+    /// Whether the check depends on the block search. It does not while it waits for validators to be activated, which can take weeks.
+    pub(super) fn doppelganger_check_needs_search(&self) -> bool {
+        let Some(check) = &self.doppelganger else { return false };
+        !check.awaits_activation() || self.upcoming_attesters().any(|key| check.holds(key))
     }
 
     pub(super) fn advance_doppelganger_check(&mut self, out: &mut Vec<Output>) {
-        let Some(check) = &mut self.doppelganger else { return };
-        if let Some(epoch) = check.take_due(self.now, &self.window) {
-            out.push(Output::CheckLiveness(epoch));
+        let Some(check) = &self.doppelganger else { return };
+        let Some(epoch) = check.due(self.now, &self.window) else { return };
+
+        let is_searched = self.search.covers(epoch, self.window.spec());
+        let may_still_be_searched = self.current_epoch().0 <= epoch.0.saturating_add(1);
+        if !is_searched && may_still_be_searched && self.doppelganger_check_needs_search() {
+            return;
         }
+
+        if let Some(check) = &mut self.doppelganger {
+            check.note_request(is_searched);
+        }
+        out.push(Output::CheckLiveness(epoch));
     }
 
     pub(super) fn handle_liveness(
         &mut self,
         epoch: Epoch,
-        live: Option<BTreeSet<GroupKey>>,
+        liveness: Option<Liveness>,
         out: &mut Vec<Output>,
     ) {
-        let Some(check) = self.doppelganger.as_mut().filter(|check| check.awaits(epoch)) else { return };
-        let is_over = check.take_liveness(live.as_ref());
-        if is_over {
-            return self.end_doppelganger_check(DoppelgangerEnd::Quiet, out);
+        if !self.doppelganger.as_ref().is_some_and(|check| check.awaits(epoch)) {
+            return;
         }
-        if let Some(validators) = live.filter(|live| !live.is_empty()) {
+
+        let mut validators = BTreeSet::new();
+        self.update_check(DoppelgangerEnd::Quiet, out, |check| validators = check.assess(liveness.as_ref()));
+        if !validators.is_empty() {
             let epochs = self.config.doppelganger_epochs;
             out.push(Output::Event(EngineEvent::DoppelgangerFound { epoch, validators, epochs }));
         }
@@ -74,69 +115,51 @@ impl Engine {
         }
     }
 
-    /// Tells the doppelganger check that `peer` has sent partial signatures for `duty`. Only attestations count.
-    ///
-    /// The check ends once f + 1 peers are signing, where f is the number of faulty nodes tolerated. One of those peers is honest and runs
-    /// the same validators, so this node can rely on that peer's doppelganger check. This shortcut does not apply after a restore from
-    /// backup.
-    pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, duty: Duty, out: &mut Vec<Output>) {
-        if duty.kind != DutyKind::Attester || !self.is_other_peer(peer) {
+    /// Tells the doppelganger check for which validators `peer` is signing.
+    pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, set: &PartialSet, out: &mut Vec<Output>) {
+        let kind = set.duty.kind;
+        if !self.is_other_peer(peer) || !(kind.is_slashable() || is_sign_of_life(kind)) {
             return;
         }
-        let Some(check) = &mut self.doppelganger else { return };
-        let is_over = check.note_signing_peer(peer, qbft::faults(self.config.peers));
-        if is_over {
-            self.end_doppelganger_check(DoppelgangerEnd::PeersSign, out);
-        }
+
+        let faults = qbft::faults(self.config.peers);
+        self.update_check(DoppelgangerEnd::PeersSign, out, |check| {
+            set.partials.keys().for_each(|key| check.note_signing_peer(peer, key, faults));
+        });
     }
 
-    /// After a restore from backup, starts a background job that tests whether a peer still uses the same set of key shares as this node.
-    /// The cluster may have replaced its shares since the backup.
-    ///
-    /// The job verifies the peer's partial attestation signature against the peer's public key share in this node's cluster lock. The
-    /// validator's full signature would not do, because it is the same whichever set of shares produced it.
-    ///
-    /// To limit the work, only one signature per peer and slot is verified.
-    pub(super) fn sample_share(
+    /// Applies `change` to a running check, and acts on whatever passes as a result.
+    pub(super) fn update_check(
         &mut self,
-        peer: PeerIndex,
-        duty: Duty,
-        key: GroupKey,
-        partial: &Partial,
+        why: DoppelgangerEnd,
         out: &mut Vec<Output>,
+        change: impl FnOnce(&mut DoppelgangerCheck),
     ) {
         let Some(check) = &mut self.doppelganger else { return };
-        if duty.kind == DutyKind::Attester && self.jobs.len() < MAX_JOBS && check.samples(peer, duty.slot) {
-            let signing_root = partial.signed.signing_root(self.window.spec());
-            let item = Verify { key, share: Some(partial.share), signing_root, signature: partial.signature };
-            let job = self.register_job(Job::Share { peer, epoch: self.window.spec().epoch_of(duty.slot) });
-            out.push(Output::Verify { job, items: vec![item] });
-        }
-    }
+        let (reason, was_restored, unchecked) =
+            (check.reason(), check.is_restored(), check.unchecked().len());
+        change(check);
 
-    pub(super) fn handle_verified_share(
-        &mut self,
-        peer: PeerIndex,
-        epoch: Epoch,
-        good: &[bool],
-        out: &mut Vec<Output>,
-    ) {
-        let Some(check) = &mut self.doppelganger else { return };
-        if good != [true] {
+        let has_progressed = was_restored || check.unchecked().len() < unchecked;
+        if check.is_restored() || !(has_progressed || check.is_over()) {
             return;
         }
-        let is_over = check.note_verified_peer(peer, epoch, self.config.threshold);
-        if is_over {
-            self.end_doppelganger_check(DoppelgangerEnd::PeersSign, out);
-        }
-    }
 
-    fn end_doppelganger_check(&mut self, why: DoppelgangerEnd, out: &mut Vec<Output>) {
-        let Some(check) = self.doppelganger.take() else { return };
-        self.doppelganger_ended = Some((self.window.slot_at(self.now), check.reason()));
-        out.push(Output::DeleteMarker(Marker::Doppelganger));
-        out.push(Output::Event(EngineEvent::DoppelgangerCheckEnded(why)));
-        if check.is_restored {
+        if check.is_over() {
+            self.doppelganger = None;
+            out.push(Output::DeleteMarker(Marker::Doppelganger));
+            out.push(Output::Event(EngineEvent::DoppelgangerCheckEnded(why)));
+        } else {
+            let remaining: BTreeSet<GroupKey> = check.unchecked().collect();
+            let event = match was_restored {
+                true => EngineEvent::DoppelgangerCheckEnded(why),
+                false => EngineEvent::ValidatorsChecked { remaining: remaining.len() },
+            };
+            out.extend([Output::Event(event), Output::StoreUnchecked(remaining)]);
+        }
+
+        self.doppelganger_ended = Some((self.window.slot_at(self.now), reason));
+        if self.has_withheld {
             self.retry_withheld_permits(out);
         }
     }

@@ -5,7 +5,7 @@
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
-//! Other modules detect the reasons to stop signing: an outdated slashing DB, a doppelganger, or a slashed validator. Only this module acts
+//! Other modules detect the reasons to stop signing: an outdated slashing DB, another signer, or a slashed validator. Only this module acts
 //! on them.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use super::Engine;
 use super::rollback::slashable;
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
-use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
+use crate::{Duty, DutyKind, EngineEvent, GapWait, Output, Reason, Signed};
 
 /// Whether this node may ask the slashing DB for permission to sign an attestation or block that consensus has decided.
 enum RequestVerdict {
@@ -40,7 +40,7 @@ impl Engine {
         let mut request = permit::request(duty, content, self.window.spec());
         // The decided value may come from a peer, and may name validators that this node does not have.
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
-        match self.check_request(duty, &request.items, out) {
+        match self.check_request(duty, &mut request.items, out) {
             RequestVerdict::Open => {
                 self.note_permit_requested(duty);
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Requested);
@@ -60,15 +60,16 @@ impl Engine {
 
     /// Decides whether to ask the slashing DB for permission to sign `items`, the duty's attestations or block.
     ///
-    /// - `Open`: ask now.
+    /// - `Open`: ask now. Validators that have not passed the doppelganger check are removed from `items`.
     /// - `Wait`: signing is paused, for example until peers confirm that the DB is up to date. The request is retried when signing resumes,
     ///   for which this function sets `self.has_withheld` if needed.
     /// - `Closed`: never ask, because a doppelganger check will outlast the duty.
-    fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
+    fn check_request(&mut self, duty: Duty, items: &mut Vec<Item>, out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);
         }
+        self.note_decided_block(duty);
         if let Some(reason) = self.reason_to_doubt_source(duty, out) {
             // This request is retried anyway when the beacon nodes next report their checkpoints. So `has_withheld` is not set here.
             return RequestVerdict::Wait(reason);
@@ -77,19 +78,37 @@ impl Engine {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);
         }
-        let Some(doppelganger_check) = &self.doppelganger else { return RequestVerdict::Open };
-        if doppelganger_check.is_restored {
-            // After a restore, the doppelganger check usually ends in time for this duty, so wait instead of refusing.
-            self.has_withheld = true;
-            return RequestVerdict::Wait(Reason::LedgerUnwitnessed);
+        if let Some(verdict) = self.leave_out_unchecked(duty, items) {
+            return verdict;
         }
-        // If the node was not restored, the doppelganger check lasts for whole epochs. This duty cannot wait that long, so refuse it.
-        RequestVerdict::Closed(
-            items.iter().map(|item| (item.key, doppelganger_check.rejection(&item.key))).collect(),
-        )
+
+        if let Some(wait) = self.wait_for_gap_check(duty) {
+            self.has_withheld = true;
+            return RequestVerdict::Wait(wait.reason());
+        }
+        RequestVerdict::Open
     }
 
-    /// Returns why this node has stopped signing all attestations and blocks: a validator was slashed, or its key shares seem to have been
+    /// Removes the validators that the doppelganger check holds back. Returns the verdict if that leaves none.
+    fn leave_out_unchecked(&mut self, duty: Duty, items: &mut Vec<Item>) -> Option<RequestVerdict> {
+        let check = self.doppelganger.as_ref()?;
+        let held = items.extract_if(.., |item| check.holds(&item.key));
+        let unchecked: Vec<_> = held.map(|item| (item.key, check.rejection(&item.key))).collect();
+        if !items.is_empty() {
+            self.duties.state(duty).unchecked = unchecked;
+            return None;
+        }
+
+        if check.is_restored() || check.has_signing_peers() {
+            // The peers' signatures usually end the wait in time for this duty.
+            self.has_withheld = true;
+            return Some(RequestVerdict::Wait(check.reason()));
+        }
+        // Otherwise the check lasts for whole epochs. This duty cannot wait that long, so refuse it.
+        Some(RequestVerdict::Closed(unchecked))
+    }
+
+    /// Returns why this node has stopped signing all attestations and blocks: the brake is engaged, or its key shares seem to have been
     /// replaced. Such a halt applies even to messages that the slashing DB has already allowed.
     fn halt_reason(&self) -> Option<Reason> {
         if self.brake.is_engaged() {
@@ -179,6 +198,9 @@ impl Engine {
             response.as_ref().map(|permit| self.keys_in_conflict(permit)).unwrap_or_default();
         let mut status = PermitStatus::from_permit(response, self.now, self.window.respond_by(duty));
         status.revoke(&conflicting_keys);
+        let unchecked = std::mem::take(&mut self.duties.state(duty).unchecked);
+        out.extend(signing_refused(duty, &unchecked));
+        status.add_refused(unchecked);
         self.duties.state(duty).phase = Phase::Decided(status);
         self.respond_to_held_requests(duty, out);
     }
@@ -196,7 +218,7 @@ impl Engine {
     ) -> Result<(), Reason> {
         // Some non-slashable duties must stop during a doppelganger check, or after a slashing. So this test must come before the early
         // return for non-slashable duties.
-        if let Some(reason) = self.holds_back(duty.kind) {
+        if let Some(reason) = self.holds_back(duty.kind, key) {
             return Err(reason);
         }
         if !duty.kind.is_slashable() {
@@ -209,13 +231,13 @@ impl Engine {
         permit_status.allows(key, signing_root)
     }
 
-    /// Returns why this node must not sign this kind of non-slashable duty right now, or `None` if it may.
+    /// Returns why this node must not sign this kind of non-slashable duty for the validator, or `None` if it may.
     ///
     /// Aggregates, sync committee duties and payload attestations are held back during a doppelganger check. Beacon nodes may count them as
     /// validator activity, so the check would mistake this node for a doppelganger and not end. They are also held back while signing is
     /// halted after a slashing.
-    pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
-        crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
+    pub(super) fn holds_back(&self, kind: DutyKind, key: &GroupKey) -> Option<Reason> {
+        crate::waits::holds_back(&self.brake, self.check_holding(key), kind)
     }
 
     /// Stops this node from signing attestations and blocks that might conflict with signatures from a second process that uses the same
@@ -262,8 +284,9 @@ impl Engine {
 
     /// Returns the reason for which this node withholds attestations of the current epoch. Returns `None` if the node may sign them.
     pub fn withholds(&self) -> Option<Reason> {
-        let current_epoch = self.window.spec().epoch_of(self.window.slot_at(self.now));
-        self.halt_reason().or_else(|| self.rollback.withholding_reason(current_epoch))
+        self.halt_reason()
+            .or_else(|| self.rollback.withholding_reason(self.current_epoch()))
+            .or(self.gap_wait.map(GapWait::reason))
     }
 }
 

@@ -42,7 +42,7 @@ impl Engine {
             }
             if let Some(highest) = rollback::watermark_of(&partial.signed) {
                 self.rollback.see(from, key, highest);
-                if sample.is_none() && self.doppelganger.is_some() {
+                if sample.is_none() && self.samples_shares(duty.kind) {
                     sample = Some((key, partial.clone()));
                 }
             }
@@ -140,6 +140,9 @@ impl Engine {
             }
             if let Some(highest) = rollback::watermark_of(&partial.signed) {
                 self.rollback.note_sent(*key, highest);
+                if let Some((gap, vote)) = self.gap.as_mut().zip(highest.vote) {
+                    gap.note_attested(vote.target);
+                }
             }
         }
         let head = match new.first() {
@@ -243,6 +246,7 @@ impl Engine {
         if !complete.is_empty() {
             let duration_ns = self.now.0 - since.0;
             out.push(Output::Event(EngineEvent::Aggregated { duty, count: complete.len(), duration_ns }));
+            self.note_combined(&complete);
             self.publish_signatures(duty, complete, out);
         }
         // If invalid partial signatures were dropped, the remaining ones may still reach the threshold.

@@ -25,10 +25,7 @@ impl Engine {
             ("the duties that wait", self.duties.knows_waiting()),
             ("the next timer of the duties", self.duties.knows_deadline(&self.window)),
             ("the next event of the schedule", self.schedule.knows_next_event(&self.window, self.now)),
-            (
-                "whether the brake is engaged",
-                self.brake.is_engaged() == self.brake.record().open().next().is_some(),
-            ),
+            ("whether the brake is engaged", self.brake.is_engaged() == self.brake.record().is_engaged()),
             ("that a permit is withheld", self.has_withheld || !is_withheld),
             ("that a duty waits for the brake", self.brake.is_engaged() || !is_braked),
             ("that a duty waits for the end of another process", !(runs_twice && is_cleared)),

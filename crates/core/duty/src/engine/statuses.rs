@@ -54,6 +54,7 @@ impl Engine {
             }
             PeerMessage::BeaconNodes(report) => self.handle_beacon_report(from, report, out),
             PeerMessage::Slashed(slashed) => self.handle_reported_slashings(from, slashed, out),
+            PeerMessage::Evidence(report) => self.handle_reported_evidence(from, report, out),
             PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
                 self.join_agreement(duty, out);
                 self.step_consensus(duty, qbft::Input::Skip { from, round }, out);
@@ -87,7 +88,7 @@ impl Engine {
             self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
             out.push(self.status_for(peer));
             self.send_latest_beacon_report(peer, out);
-            self.report_slashings(To::Peer(peer), out);
+            self.send_brake_reports(To::Peer(peer), out);
         }
     }
 
@@ -103,7 +104,7 @@ impl Engine {
         }
         self.announced.failed = self.failed_duties();
         self.broadcast_status(out);
-        self.report_slashings(To::All, out);
+        self.send_brake_reports(To::All, out);
         // Peers become absent by their silence, which no input reports.
         self.handle_presence_change(out);
         let mut full_block_nodes: Vec<PeerIndex> = self.presence.needing_full_blocks(now).collect();

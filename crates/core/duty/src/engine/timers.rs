@@ -75,6 +75,8 @@ impl Engine {
             self.schedule.settle(&self.window, now);
         }
         self.advance_rollback_check(out);
+        self.advance_gap_check(out);
+        self.advance_search(out);
         self.advance_doppelganger_check(out);
         self.broadcast_status_if_due(out);
         // The review can make timers due. The checkpoint poll runs after them, so that it skips the beacon nodes that they query.

@@ -261,8 +261,18 @@ impl Reason {
             ),
             Reason::Brake => entry!(
                 "brake",
-                "A validator in this cluster was slashed, so this node has paused duties for all the others",
+                "A validator in this cluster was slashed or has a second signer, so this node has paused all duties",
                 "Find and stop whatever else is signing with the keys, then run `phalanx status` to see how to resume."
+            ),
+            Reason::AttestedElsewhere => entry!(
+                "attested_elsewhere",
+                "The validators have recently attested without this node, and too few peers are signing to rule out a second signer",
+                "Make sure that no other client or copy of the cluster is running. Signing starts after two epochs without attestations."
+            ),
+            Reason::BlocksUnsearched => entry!(
+                "blocks_unsearched",
+                "This node has not attested for two epochs, and is waiting to search recent blocks for a second signer",
+                "Run `phalanx check` to test the beacon node. Signing starts within two epochs."
             ),
             Reason::SharesExpired => entry!(
                 "turn_over",

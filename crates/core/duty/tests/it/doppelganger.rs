@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use cluster::GroupKey;
 use duty::{
-    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, Input, Marker, OpenDuty, Output, PartialSet,
-    Reason,
+    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, IncludedAttestation, Input, Liveness, Marker,
+    OpenDuty, Output, PartialSet, Reason, SearchResult,
 };
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::{FEE_RECIPIENT, value};
+use sim::world::chain::validator_index;
+use sim::world::fake::{key, keys};
 use sim::world::{Settings, SplitKeys, World, attesting, proposing};
 
 use crate::node::{Node, Outputs, data, settings, vote_of};
@@ -35,14 +38,51 @@ fn rejections(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
     codes
 }
 
-/// Waits for the epoch's liveness request, and responds that all validators have attested, or that none has.
-fn report(node: &mut Node, epoch: u64, have_attested: Option<bool>) -> Outputs {
+/// Completes the block search once the epoch is over, with an attestation from each of `on_chain`.
+fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) {
+    let head_slot = Slot(8 * epoch + 8);
+    node.at(head_slot.0, 6_000);
+    node.resolve(epoch + 1);
+
+    let data = node.chain.attestation_data(Slot(8 * epoch), &Default::default());
+    let validators = on_chain.iter().copied().map(validator_index).collect();
+    let attestations = vec![IncludedAttestation { included_in: head_slot, data, validators }];
+    node.step(Input::BlocksSearched(Some(SearchResult {
+        since: data.slot,
+        head: Root::ZERO,
+        head_slot,
+        attestations,
+    })));
+}
+
+/// Waits for the epoch's liveness request, and responds.
+fn assess(node: &mut Node, epoch: u64, liveness: Option<Liveness>) -> Outputs {
     let is_request = |output: &Output| matches!(output, Output::CheckLiveness(of) if *of == Epoch(epoch));
     node.wake_until(node.time(100, 0), is_request).expect("the liveness is requested");
+    node.step(Input::Liveness { epoch: Epoch(epoch), liveness })
+}
+
+/// Finds nothing in the epoch's blocks, and reports that all validators were live, or that none was.
+fn report(node: &mut Node, epoch: u64, have_attested: Option<bool>) -> Outputs {
+    search(node, epoch, &[]);
+    let live = keys(settings().validators).filter(|_| have_attested == Some(true)).collect();
+    let outputs = assess(node, epoch, have_attested.map(|_| Liveness { live, ..Liveness::default() }));
     assert_eq!(node.now, node.time(8 * epoch + 9, 0), "when the first slot of the next epoch is over");
-    let all =
-        || sim::world::fake::keys(settings().validators).filter(|_| have_attested == Some(true)).collect();
-    node.step(Input::Liveness { epoch: Epoch(epoch), live: have_attested.map(|_| all()) })
+    outputs
+}
+
+/// Reports a quiet epoch, in which these validators were not active yet.
+fn report_inactive(node: &mut Node, epoch: u64, inactive: &[u8]) -> Outputs {
+    search(node, epoch, &[]);
+    let inactive = inactive.iter().copied().map(key).collect();
+    assess(node, epoch, Some(Liveness { inactive, ..Liveness::default() }))
+}
+
+fn stored_unchecked(outputs: &Outputs) -> Option<&BTreeSet<GroupKey>> {
+    outputs.0.iter().find_map(|output| match output {
+        Output::StoreUnchecked(validators) => Some(validators),
+        _ => None,
+    })
 }
 
 fn deletes_marker(outputs: &Outputs) -> bool {
@@ -83,11 +123,13 @@ fn the_node_keeps_still_while_another_client_attests() {
 fn an_epoch_without_a_response_is_not_quiet_and_a_response_without_a_request_does_not_count() {
     let mut node = checking();
     for _ in 0..2 {
-        assert!(!deletes_marker(&node.step(Input::Liveness { epoch: Epoch(2), live: Some([].into()) })));
+        assert!(!deletes_marker(
+            &node.step(Input::Liveness { epoch: Epoch(2), liveness: Some(Liveness::default()) })
+        ));
     }
     report(&mut node, 2, Some(false));
     for epoch in [2, 3].map(Epoch) {
-        assert!(!deletes_marker(&node.step(Input::Liveness { epoch, live: Some([].into()) })));
+        assert!(!deletes_marker(&node.step(Input::Liveness { epoch, liveness: Some(Liveness::default()) })));
     }
     report(&mut node, 3, None);
     assert!(!deletes_marker(&report(&mut node, 4, Some(false))));
@@ -95,17 +137,83 @@ fn an_epoch_without_a_response_is_not_quiet_and_a_response_without_a_request_doe
 }
 
 #[test]
-fn the_check_ends_when_more_peers_sign_than_may_be_byzantine() {
+fn an_attestation_in_a_block_counts_although_the_liveness_api_shows_nothing() {
     let mut node = checking();
-    let mut signs = |peer, kind| {
-        let set = PartialSet { duty: Duty::new(Slot(9), kind), partials: [].into() };
-        deletes_marker(&node.step(Input::Partials { from: PeerIndex(peer), set }))
-    };
-    assert!(!signs(1, DutyKind::Attester) && !signs(1, DutyKind::Attester), "one peer");
-    assert!(!signs(2, DutyKind::Randao), "a node signs that during its own check");
-    assert!(!signs(0, DutyKind::Attester) && !signs(4, DutyKind::Attester), "neither is a peer");
-    assert!(signs(2, DutyKind::Attester));
+    report(&mut node, 2, Some(false));
+    search(&mut node, 3, &[5]);
+
+    let assessed = assess(&mut node, 3, Some(Liveness::default()));
+    let found = EngineEvent::DoppelgangerFound { epoch: Epoch(3), validators: [key(5)].into(), epochs: 2 };
+    assert!(assessed.has(&found), "{assessed:?}");
+    assert_eq!(stored_unchecked(&assessed), Some(&[key(5)].into()));
+}
+
+#[test]
+fn no_epoch_is_quiet_unless_its_blocks_were_searched_up_to_its_end() {
+    let stuck =
+        SearchResult { since: Slot(8), head: Root::ZERO, head_slot: Slot(15), attestations: Vec::new() };
+    for (mut node, result) in [(checking(), None), (restored(), None), (checking(), Some(stuck))] {
+        for slot in 10..80 {
+            let mut outputs = node.at(slot, 0);
+            outputs.0.extend(node.resolve(slot / 8).0);
+            outputs.0.extend(node.step(Input::BlocksSearched(result.clone())).0);
+            for output in &outputs.0 {
+                let &Output::CheckLiveness(epoch) = output else { continue };
+                node.step(Input::Liveness { epoch, liveness: Some(Liveness::default()) });
+            }
+        }
+        assert!(node.engine.is_checking_for_doppelgangers(), "{result:?}");
+    }
+}
+
+#[test]
+fn a_queued_validator_needs_two_active_epochs_while_the_others_sign() {
+    let mut node = checking();
+    report_inactive(&mut node, 2, &[6]);
+    let passed = report_inactive(&mut node, 3, &[6]);
+    assert!(!deletes_marker(&passed) && !node.engine.is_checking_for_doppelgangers());
+    assert_eq!(stored_unchecked(&passed), Some(&[key(6)].into()));
+
+    // Validators 6 and 14 attest in this slot.
+    node.at(34, 4_000);
+    let decided = node.decided(attesting(34), &node.vote(34, 0));
+    let [request] = &decided.permits()[..] else { panic!("{decided:?}") };
+    assert!(request.items.iter().map(|item| item.key).eq([key(14)]));
+
+    assert!(!deletes_marker(&report_inactive(&mut node, 4, &[6])));
+    assert!(!deletes_marker(&report_inactive(&mut node, 5, &[])));
+    assert!(deletes_marker(&report_inactive(&mut node, 6, &[])));
+}
+
+#[test]
+fn a_restart_checks_only_the_validators_that_had_not_passed() {
+    let mut node = checking();
+    node.engine = node.engine.checking_only(Some(&[key(0)].into()));
+    assert!(!node.engine.is_checking_for_doppelgangers());
     assert_eq!(rejections(&mut node, 10), [].into());
+}
+
+#[test]
+fn a_validator_passes_when_more_peers_sign_for_it_than_may_be_byzantine() {
+    let mut node = checking();
+    node.at(10, 4_000);
+    let mut signs = |peer, kind| {
+        let duty = node.chain.attesters(Slot(10))[0];
+        let key = GroupKey(duty.pubkey);
+        let partial = node.partial(1, &key, vote_of(data(&node.vote(10, 0)), &duty));
+        let set = PartialSet::single(Duty::new(Slot(10), kind), key, partial);
+        stored_unchecked(&node.step(Input::Partials { from: PeerIndex(peer), set })).map(BTreeSet::len)
+    };
+    assert_eq!([signs(1, DutyKind::Attester), signs(1, DutyKind::Attester)], [None; 2], "one peer");
+    assert_eq!(signs(2, DutyKind::Randao), None, "a node signs that during its own check");
+    assert_eq!([signs(0, DutyKind::Attester), signs(4, DutyKind::Attester)], [None; 2], "neither is a peer");
+    assert_eq!(signs(2, DutyKind::Attester), Some(15));
+
+    // The next validator's duty is not refused, because the peers will probably sign it too.
+    node.at(11, 4_000);
+    assert!(node.decided(attesting(11), &node.vote(11, 0)).permits().is_empty());
+    assert!(attests(&mut node, 1, 11, true).permits().is_empty());
+    assert_eq!(attests(&mut node, 2, 11, true).permits().len(), 1);
 }
 
 /// The node needs the decision to distinguish the cluster's block from one signed by the other client.
@@ -165,16 +273,17 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
     assert!(watched.contains(&SyncMessage) && watched.contains(&PayloadAttestation), "{watched:?}");
 }
 
+/// A restored node whose keys are from a ceremony.
 fn restored() -> Node {
     let mut node = checking();
-    node.engine = node.engine.restored(true);
+    node.engine = node.engine.restored(true).checking_only(Some(&BTreeSet::new()));
     node
 }
 
 /// The peer attests in the slot, with its share of the node's lock or with another one. The outputs include those of the workers.
-fn attests(node: &mut Node, peer: u8, slot: u64, has_same_shares: bool) -> Outputs {
+pub(crate) fn attests(node: &mut Node, peer: u8, slot: u64, has_same_shares: bool) -> Outputs {
     let duty = node.chain.attesters(Slot(slot))[0];
-    let (key, signed) = (cluster::GroupKey(duty.pubkey), vote_of(data(&node.vote(slot, 0)), &duty));
+    let (key, signed) = (GroupKey(duty.pubkey), vote_of(data(&node.vote(slot, 0)), &duty));
     let mut partial = node.partial(peer, &key, signed.clone());
     if !has_same_shares {
         partial.signature = node.partial(0, &key, signed).signature;
@@ -256,4 +365,15 @@ fn signatures_of_different_epochs_do_not_add_up_and_a_quiet_chain_ends_the_wait(
     assert!(!deletes_marker(&report(&mut node, 2, Some(false))));
     assert!(deletes_marker(&report(&mut node, 3, Some(false))));
     assert_eq!(rejections(&mut node, 34), [].into());
+}
+
+#[test]
+fn a_restore_does_not_end_the_check_of_split_keys_that_are_still_queued() {
+    let mut node = checking();
+    node.engine = node.engine.restored(true);
+    report_inactive(&mut node, 2, &[6]);
+
+    let ended = report_inactive(&mut node, 3, &[6]);
+    assert!(!node.engine.waits_after_restore() && !deletes_marker(&ended));
+    assert_eq!(stored_unchecked(&ended), Some(&[key(6)].into()));
 }

@@ -50,6 +50,7 @@ fn forbids(guard: Guard, kind: DutyKind) -> bool {
 
 struct Guarded {
     scene: Scene,
+    kind: DutyKind,
     holding: BTreeSet<Guard>,
 }
 
@@ -64,10 +65,13 @@ impl Guarded {
             }
         });
         scene.node.engine = scene.node.engine.restored(has(Restored));
+        if has(Restored) {
+            scene.node.engine = scene.node.engine.checking_only(Some(&BTreeSet::new()));
+        }
         scene.hold_back(Responder::Values);
         scene.learn_duties();
         scene.jump_to(scene.node.time(SLOT, due_ms(Fork::Fulu, kind)));
-        let mut guarded = Guarded { scene, holding: guards.into() };
+        let mut guarded = Guarded { scene, kind, holding: guards.into() };
         guarded.set_brake(has(Brake), false);
         guarded.scene.step(Input::SharesContradicted(has(Contradicted)));
         if has(RunsTwice) {
@@ -85,7 +89,7 @@ impl Guarded {
     fn set_brake(&mut self, is_slashed: bool, is_acknowledged: bool) {
         let [slashed, acknowledged] =
             [is_slashed, is_acknowledged].map(|is| is.then(|| validator_index(99)).into_iter().collect());
-        self.scene.step(Input::Brake(BrakeRecord { slashed, acknowledged }));
+        self.scene.step(Input::Brake(BrakeRecord { slashed, acknowledged, ..BrakeRecord::default() }));
     }
 
     fn peers_report(&mut self, duplicate: Option<InstanceId>) {
@@ -129,7 +133,12 @@ impl Guarded {
                     self.peers_witness();
                 }
             }
-            Doppelganger | Restored => {
+            // Each validator passes on its own.
+            Doppelganger => {
+                let sample = Sample::new(&self.scene.node, SLOT, self.kind);
+                self.scene.peers_sign(&[1, 2], sample.duty, &sample.signed);
+            }
+            Restored => {
                 let earlier = Sample::new(&self.scene.node, SLOT - 1, DutyKind::Attester);
                 self.scene.peers_sign(&[1, 2, 3], earlier.duty, &earlier.signed);
             }

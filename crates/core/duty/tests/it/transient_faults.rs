@@ -15,6 +15,7 @@ fn left_out(request: BeaconRequest) -> Option<&'static str> {
         BeaconRequest::Liveness => {
             Some("only a node that signs nothing yet asks, and doubt must prolong its wait")
         }
+        BeaconRequest::BlockSearch => Some("only a node with a gap asks, and `gaps.rs` tests the failure"),
         BeaconRequest::Register | BeaconRequest::Subscribe | BeaconRequest::PublishBuilderRequests => {
             Some("the engine waits for no answer, and every node sends the same")
         }

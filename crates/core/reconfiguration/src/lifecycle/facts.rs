@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
+use eth::{Epoch, Root, VoluntaryExit};
 use qbft::{PeerIndex, Time};
+use slashing::BrakeRecord;
 
 use crate::node_state::{NodeState, Phase};
 use crate::replacement::{LockSummary, ReplacementProofs, SharesTag};
@@ -31,8 +32,8 @@ pub struct Facts<'a> {
     pub is_idle: bool,
     /// The known upcoming slots in which the cluster proposes a block.
     pub proposals: &'a BTreeSet<eth::Slot>,
-    /// The cluster's validators that the duty engine knows to be slashed. A slashing halts signing for all of the cluster's validators.
-    pub slashed: &'a BTreeSet<ValidatorIndex>,
+    /// The state of the duty engine's brake.
+    pub brake: &'a BrakeRecord,
     /// If a completed cluster change has removed this node's operator: the last epoch in which this node may sign before it leaves the
     /// cluster.
     pub leaves_after: Option<Epoch>,
@@ -64,15 +65,6 @@ pub struct Next {
 
 /// An unsigned voluntary exit message, with the public key of its validator.
 pub type Exit = (GroupKey, VoluntaryExit);
-
-/// The stored state of the brake, which halts signing after a slashing: the contents of `brake.json` and `brake-acknowledged.json`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StoredBrake {
-    /// The validators whose slashing has made the node halt signing.
-    pub slashed: BTreeSet<ValidatorIndex>,
-    /// The slashed validators that no longer halt this node's signing, because the operator has acknowledged their slashing.
-    pub acknowledged: BTreeSet<ValidatorIndex>,
-}
 
 /// A snapshot of the node's data directory, from which `Lifecycle::step` decides on actions such as switching to a new cluster lock.
 #[derive(Clone, Debug)]
@@ -125,8 +117,8 @@ pub struct Disk {
     /// If the resharing lowers the threshold, the node does not sign these exits again. Doing so would let fewer operators complete an exit
     /// than this operator agreed to.
     pub uncarried_exits: BTreeSet<Exit>,
-    /// The stored state of the brake, which halts signing after a slashing. `None` if one of its files cannot be read.
-    pub brake: Option<StoredBrake>,
+    /// The stored state of the brake. `None` if one of its files cannot be read.
+    pub brake: Option<BrakeRecord>,
 }
 
 /// What we know about an operator's node. Most fields are reported by that node itself, and are not verified.

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eth::{Epoch, Root, Slot, ValidatorIndex};
+use eth::{Epoch, Root, Slot};
 use qbft::{PeerIndex, Time};
+use slashing::BrakeRecord;
 
 use super::assessment::{PeerLock, RestoredShares, Retention};
-use super::facts::{Exit, StoredBrake};
+use super::facts::Exit;
 use super::shares::SharesState;
 
 /// The result of one call of `Lifecycle::step`, which reviews a running node's cluster lock and key shares: the actions to execute, when to
@@ -63,13 +64,10 @@ pub enum Action {
     ///
     /// A bundle for an earlier cluster lock is outdated once its owner has sent one for the current lock, or has left the cluster.
     SweepBundles,
-    /// Add these slashed validators to the stored state of the brake, which halts signing after a slashing.
-    StoreBrake(BTreeSet<ValidatorIndex>),
-    /// Give the duty engine the stored state of the *brake*, which halts signing after a validator is slashed. The state lists the slashed
-    /// validators, and those whose slashing the operator has acknowledged. Signing resumes once all are acknowledged.
-    ///
-    /// This action is sent once each time the state changes.
-    PassBrake(StoredBrake),
+    /// Add the slashed validators and the evidence in this record to the stored state of the brake.
+    StoreBrake(BrakeRecord),
+    /// Give the duty engine the stored state of the brake. This action is sent once each time the state changes.
+    PassBrake(BrakeRecord),
 }
 
 /// The security-sensitive actions that `Lifecycle::step` can ask the node to execute. They touch the key shares, the slashing DB, or the

@@ -26,7 +26,7 @@ struct Node {
     disk: Disk,
     proofs: ReplacementProofs,
     operators: BTreeMap<PeerIndex, Operator>,
-    slashed: BTreeSet<ValidatorIndex>,
+    brake: BrakeRecord,
     proposals: BTreeSet<Slot>,
     leaves_after: Option<Epoch>,
 }
@@ -66,13 +66,13 @@ impl Node {
                 share_bundles: Vec::new(),
                 has_bundle_at_peer: false,
                 uncarried_exits: BTreeSet::new(),
-                brake: Some(StoredBrake::default()),
+                brake: Some(BrakeRecord::default()),
             },
             proofs: ReplacementProofs::open(lock(1, 3).summary, key(0), &[]),
             operators: (0..4)
                 .map(|at| (PeerIndex(at), if at == 0 { Operator::default() } else { peer }))
                 .collect(),
-            slashed: BTreeSet::new(),
+            brake: BrakeRecord::default(),
             proposals: BTreeSet::new(),
             leaves_after: None,
         }
@@ -90,7 +90,7 @@ impl Node {
     }
 
     fn step(&mut self, now: Time) -> Step {
-        let Node { lifecycle, disk, proofs, operators, slashed, proposals, leaves_after } = self;
+        let Node { lifecycle, disk, proofs, operators, brake, proposals, leaves_after } = self;
         lifecycle.step(&Facts {
             now,
             unix_s: 0,
@@ -99,7 +99,7 @@ impl Node {
             operators,
             is_idle: false,
             proposals,
-            slashed,
+            brake,
             leaves_after: *leaves_after,
         })
     }
@@ -270,13 +270,13 @@ fn a_bundle_is_sealed_for_the_backups_of_other_locks_and_none_is_swept_while_the
 #[test]
 fn the_brake_is_stored_until_the_disk_has_it_and_an_acknowledgement_reaches_the_engine() {
     let mut node = Node::new(Markers::default());
-    node.slashed.insert(ValidatorIndex(7));
-    let mut stored = StoredBrake { slashed: node.slashed.clone(), ..StoredBrake::default() };
-    for brake in [None, Some(StoredBrake::default())] {
+    node.brake.slashed.insert(ValidatorIndex(7));
+    let mut stored = node.brake.clone();
+    for brake in [None, Some(BrakeRecord::default())] {
         node.disk.brake = brake;
-        assert_eq!(node.actions(0), [Action::StoreBrake(stored.slashed.clone())]);
+        assert_eq!(node.actions(0), [Action::StoreBrake(stored.clone())]);
     }
-    for acknowledged in [BTreeSet::new(), node.slashed.clone()] {
+    for acknowledged in [BTreeSet::new(), node.brake.slashed.clone()] {
         stored.acknowledged = acknowledged;
         node.disk.brake = Some(stored.clone());
         assert_eq!((node.actions(0), node.actions(0)), (vec![Action::PassBrake(stored.clone())], vec![]));

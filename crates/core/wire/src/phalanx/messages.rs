@@ -8,6 +8,7 @@ use eth::{Fork, Proposal, Root, Slot, ValidatorIndex};
 use qbft::{Hash, Round, Time, limits};
 
 use super::beacon_report::{put_report, report};
+use super::evidence::{put_evidence, read_evidence};
 use super::reader::{Reader, put_duty, put_number, put_optional, put_sized};
 use crate::charon::{Codec, duty_kind, fork_of_block};
 use crate::reject::Reject;
@@ -24,6 +25,7 @@ const BEACON_NODES: u8 = 8;
 const BLOCK_REQUEST: u8 = 9;
 const WHOLE_BLOCK: u8 = 10;
 const SLASHED: u8 = 11;
+const EVIDENCE: u8 = 12;
 
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
@@ -74,6 +76,10 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
             for validator in named {
                 put_number(validator.0, &mut out);
             }
+        }
+        PeerMessage::Evidence(report) => {
+            out.push(EVIDENCE);
+            put_evidence(report, &mut out);
         }
         PeerMessage::Skip { duty, round } => {
             out.push(SKIP);
@@ -171,6 +177,7 @@ impl Codec {
             STATUS => PeerMessage::Status(read_status(reader)?),
             BEACON_NODES => PeerMessage::BeaconNodes(report(reader)?),
             SLASHED => read_slashed(reader)?,
+            EVIDENCE => PeerMessage::Evidence(read_evidence(reader)?),
             SKIP => PeerMessage::Skip { duty: read_duty(reader)?, round: read_round(reader)? },
             VALUE_REQUEST => {
                 PeerMessage::ValueRequest { duty: read_duty(reader)?, hash: Hash(reader.array()?) }

@@ -163,7 +163,20 @@ fn a_report_of_more_than_64_slashed_validators_is_refused() {
     assert_eq!(rejection(&[&[11, 65][..], &[1; 65]].concat()), Reject::TooManyEntries { limit: 64 });
 }
 
-fn small_messages() -> [(PeerMessage, Vec<u8>); 6] {
+fn small_messages() -> [(PeerMessage, Vec<u8>); 7] {
+    let evidence = |slot, validator, kind| duty::Evidence {
+        slot: Slot(slot),
+        validator: eth::ValidatorIndex(validator),
+        kind,
+    };
+    let report = duty::EvidenceReport {
+        seen: [
+            evidence(8, 5, duty::EvidenceKind::DoubleVote),
+            evidence(9, 300, duty::EvidenceKind::ForeignAttestation),
+        ]
+        .into(),
+        confirmed: [evidence(7, 6, duty::EvidenceKind::ForeignBlock)].into(),
+    };
     let (duty, root) = (attester(300), Root([6; 32]));
     let head = |slot| PeerMessage::SyncHead { slot: Slot(9), head: SyncHead { root, slot } };
     [
@@ -176,6 +189,7 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 6] {
         (PeerMessage::BlockRequest { slot: Slot(9), root }, [&[9, 9][..], &[6; 32]].concat()),
         (head(None), [&[7, 9][..], &[6; 32], &[0]].concat()),
         (PeerMessage::Slashed([5, 300].map(eth::ValidatorIndex).into()), vec![11, 2, 5, 0xac, 0x02]),
+        (PeerMessage::Evidence(report), vec![12, 2, 1, 8, 5, 3, 9, 0xac, 0x02, 1, 2, 7, 6]),
     ]
 }
 
@@ -199,7 +213,8 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(rejection(&[12, 1, 2]), Reject::FrameType(12));
+    assert_eq!(rejection(&[13, 1, 2]), Reject::FrameType(13));
+    assert_eq!(rejection(&[&[12, 17][..], &[1; 52]].concat()), Reject::TooManyEntries { limit: 16 });
     assert_eq!(rejection(&[3, 99, 9, 2]), Reject::DutyType(99));
     assert_eq!(rejection(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
     assert!(matches!(rejection(&[3, 2, 9, 0]), Reject::Round { .. }));

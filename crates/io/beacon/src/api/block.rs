@@ -1,6 +1,9 @@
 //! A partial view of a beacon block, with just the fields that show which duties were performed.
 
-use eth::{Address, CommitteeIndex, Hash32, Root, SignedVoluntaryExit, Slot, ValidatorIndex};
+use eth::{
+    Address, AttestationData, CommitteeIndex, Hash32, Root, SignatureBytes, SignedVoluntaryExit, Slot,
+    ValidatorIndex,
+};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -99,7 +102,8 @@ pub struct Committee {
 /// An aggregate attestation in a block. Its attesters may come from several committees.
 #[derive(Debug, Deserialize)]
 pub struct Attestation {
-    data: Data,
+    data: AttestationData,
+    signature: SignatureBytes,
     #[serde(deserialize_with = "hex")]
     aggregation_bits: Vec<u8>,
     #[serde(deserialize_with = "hex")]
@@ -110,6 +114,16 @@ impl Attestation {
     /// The slot that was attested.
     pub fn slot(&self) -> Slot {
         self.data.slot
+    }
+
+    /// What the attesters vote for.
+    pub fn data(&self) -> AttestationData {
+        self.data
+    }
+
+    /// The attesters' aggregate signature.
+    pub fn signature(&self) -> SignatureBytes {
+        self.signature
     }
 
     /// Returns the indices of the committees that the attestation covers, in ascending order.
@@ -199,11 +213,6 @@ struct ExecutionPayload {
     fee_recipient: Address,
 }
 
-#[derive(Debug, Deserialize)]
-struct Data {
-    slot: Slot,
-}
-
 /// Deserializes an optional state root, and treats a malformed one as `None`. That is safe because Phalanx uses these roots only as cache
 /// keys.
 pub(crate) fn root_if_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Root>, D::Error> {
@@ -238,8 +247,8 @@ mod tests {
             "body": {
                 "graffiti": "0x",
                 "attestations": [{
-                    "data": { "slot": "8", "index": "0" },
-                    "aggregation_bits": "0x2d", "committee_bits": "0x05", "signature": "0x",
+                    "data": AttestationData { slot: Slot(8), ..AttestationData::default() },
+                    "aggregation_bits": "0x2d", "committee_bits": "0x05", "signature": signature,
                 }],
                 "voluntary_exits": [
                     { "message": { "epoch": "1", "validator_index": "6" }, "signature": signature },

@@ -88,6 +88,23 @@ impl Client {
         Ok(listed.data.into_iter().map(Validator::from).collect())
     }
 
+    /// Fetches the public keys of these validators, with the timeout of a background request. `indices` must not be empty.
+    ///
+    /// # Errors
+    /// Fails if no endpoint responds.
+    pub async fn public_keys(
+        &self,
+        indices: &[ValidatorIndex],
+    ) -> Result<BTreeMap<ValidatorIndex, PublicKeyBytes>, Error> {
+        let ids = indices.iter().map(ValidatorIndex::to_string).collect();
+        let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
+        let timeout = self.inner.config.timeout.max(LIST_TIMEOUT);
+
+        let listed: ValidatorList<ValidatorEntry> = self.list_validators(&wanted, timeout).await?;
+        let validators = listed.data.into_iter().map(Validator::from);
+        Ok(validators.map(|validator| (validator.index, validator.pubkey)).collect())
+    }
+
     /// Fetches the validators in a beacon state that match the IDs and statuses in `wanted`, for example on behalf of a validator client.
     /// Each entry is decoded as `E`.
     pub(crate) async fn validators<E>(&self, wanted: &ValidatorQuery) -> Result<ValidatorList<E>, Error>

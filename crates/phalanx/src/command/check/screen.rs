@@ -84,7 +84,7 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"
-        | "liveness" | "margin" | "next block" | "other files" | "permissions" | "slashing ledger"
+        | "block search" | "margin" | "next block" | "other files" | "permissions" | "slashing ledger"
         | "split" | "to do" | "trouble" | "verdict" => {
             return finding.help.clone();
         }

@@ -1,5 +1,5 @@
-//! `phalanx slashing resume --slashed`: lets the node sign again after the operator has investigated a slashing. When one validator is
-//! slashed, a safeguard called the brake stops signing for the cluster's other validators.
+//! `phalanx slashing resume --slashed` and `--second-signer`: release the brake, which stops signing for all validators when one is slashed
+//! or has a second signer.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -7,10 +7,12 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::words::count;
 use error_help::Explanation;
-use eth::ValidatorIndex;
+use eth::{Slot, ValidatorIndex};
+use store::chain_file::ChainFile;
+use store::clock::Clock;
 
-use crate::arguments::SlashingResume;
 use crate::arguments::values::IndexOrAll;
+use crate::arguments::{NodeFiles, SlashingResume};
 use crate::terminal;
 
 /// The maximum number of validators listed in one message.
@@ -20,17 +22,18 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let data = arguments.node.data();
     let mut record = store::brake::read(&data)?;
     let open: BTreeSet<ValidatorIndex> = record.open().collect();
-    if record.slashed.is_empty() {
+    if record.slashed.is_empty() && record.evidence.is_empty() {
         bail!(
             Explanation::new(format!(
-                "{} lists no slashed validators, so there is no slashing brake to release",
+                "{} lists no slashing and no second signer, so there is no slashing brake to release",
                 data.path(store::names::BRAKE).display()
             ))
             .help("If `phalanx status` shows the brake as engaged, the node cannot write that file: check its log")
         );
     }
-    if open.is_empty() && arguments.slashed == [IndexOrAll(None)] {
-        terminal::say("All slashings recorded by this node have already been acknowledged.")?;
+    let evidence = record.open_evidence().last();
+    if !record.is_engaged() && arguments.slashed.iter().all(|named| named.0.is_none()) {
+        terminal::say("Everything that engaged this node's slashing brake has already been acknowledged.")?;
         return Ok(ExitCode::SUCCESS);
     }
     for named in &arguments.slashed {
@@ -38,6 +41,12 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
             record.acknowledged.extend(&open);
             continue;
         };
+        if record.slashed.is_empty() {
+            bail!(
+                Explanation::new(format!("this node has no record of validator {index} being slashed"))
+                    .help("If `phalanx status` reports a second signer, use --second-signer")
+            );
+        }
         if !record.slashed.contains(&index) {
             bail!(
                 "this node has no record of validator {index} being slashed, only of {}",
@@ -47,14 +56,25 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         record.acknowledged.insert(index);
     }
     if !arguments.yes {
-        eprintln!(
-            "Whatever got this validator slashed probably has the other validators' keys too. If it is still signing, THE OTHER \
-             VALIDATORS WILL BE SLASHED as soon as the cluster resumes signing."
-        );
+        match evidence.filter(|_| arguments.slashed.is_empty() || open.is_empty()) {
+            Some(evidence) => eprintln!(
+                "The chain has {evidence}. If its signer is still running, THE VALIDATORS CAN BE SLASHED as soon as the cluster resumes \
+                 signing."
+            ),
+            None => eprintln!(
+                "Whatever got this validator slashed probably has the other validators' keys too. If it is still signing, THE OTHER \
+                 VALIDATORS WILL BE SLASHED as soon as the cluster resumes signing."
+            ),
+        }
         terminal::confirm("Have you found the cause and permanently stopped it?", "stopped")?;
     }
+
+    // The signer's last messages may not have been found yet, and must not engage the brake again.
+    let last_found = record.evidence.last().map(|evidence| evidence.slot);
+    record.acknowledged_until = record.acknowledged_until.max(last_found).max(current_slot(&arguments.node));
+
     let left: BTreeSet<ValidatorIndex> = record.open().collect();
-    store::brake::write_acknowledged(&data, record.acknowledged)?;
+    store::brake::write_acknowledged(&data, &record)?;
     terminal::say(&if left.is_empty() {
         "Slashing brake released on this node. The cluster will resume signing once enough operators have done the same.".to_owned()
     } else {
@@ -65,6 +85,13 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         )
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// `None` if the node has not stored the chain's constants.
+fn current_slot(node: &NodeFiles) -> Option<Slot> {
+    let network = node.lock().ok()?.definition.fork_version;
+    let spec = ChainFile::of(&node.data()).known(network).ok()??.spec;
+    Some(spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0))
 }
 
 fn list(validators: &BTreeSet<ValidatorIndex>) -> String {

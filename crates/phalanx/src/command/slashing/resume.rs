@@ -3,7 +3,7 @@
 //! The other operators may have completed a resharing that this node does not know about. Signing with the old shares could then get the
 //! validators slashed. So the operator has to confirm that no newer shares exist.
 //!
-//! With `--slashed`, the command instead resumes signing after a slashing.
+//! With `--slashed` or `--second-signer`, the command instead releases the brake.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -26,17 +26,18 @@ use crate::terminal;
 
 /// Runs `phalanx slashing resume`, which lets a node sign again after it has stopped as a precaution.
 ///
-/// - `--slashed` lifts a stop that was caused by a slashing.
+/// - `--slashed` and `--second-signer` release the brake.
 /// - `--no-new-shares` declares that no operator has newer key shares. Use it after a failed cluster change, which may have set the current
 ///   shares to expire, or after a restore from a backup.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
-    if !arguments.slashed.is_empty() {
+    if !arguments.slashed.is_empty() || arguments.second_signer {
         return super::brake::release(arguments);
     }
     if !arguments.no_new_shares {
         return Err(wrong_usage(
-            Explanation::new("--slashed or --no-new-shares is required, depending on why the node stopped (see `phalanx status`)")
+            Explanation::new("--slashed, --second-signer or --no-new-shares is required, depending on why the node stopped (see `phalanx status`)")
                 .help("After a slashing, add --slashed with the validator index")
+                .help("After stopping a second signer, add --second-signer")
                 .help("Add --no-new-shares only after a failed change or a restore, and only if no operator has newer key shares"),
         ));
     }

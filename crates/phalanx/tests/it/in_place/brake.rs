@@ -53,8 +53,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     cluster.at(0, &["slashing", "resume", "--slashed", &index]).refused(&["--yes"]);
     for (node, which) in [(0, &*index), (1, "all")] {
         assert!(resume(node, which).well().stdout.starts_with("Slashing brake released on this node"));
-        nodes[node]
-            .wait_for("Slashing brake released: all slashings are acknowledged, so signing can resume");
+        nodes[node].wait_for("Slashing brake released: signing can resume");
     }
     wait_until(|| cluster.verdict()["epoch"].as_u64() > stopped_in.map(|epoch| epoch + 2));
     assert!(cluster.attested_in() <= stopped_in);

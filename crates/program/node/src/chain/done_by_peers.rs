@@ -12,16 +12,11 @@ use std::collections::BTreeSet;
 
 use beacon::api::block::Block;
 use cluster::GroupKey;
-use diagnosis::risk::Risk;
 use duty::{Assignment, Duty, DutyKind, Head, Input, OpenDuty};
 use eth::{Fork, Root, Slot};
 use tokio::sync::mpsc;
 
 use super::ChainClient;
-
-/// How long to warn the operator after one of the cluster's validators has proposed a block that the cluster did not agree on, which
-/// suggests that something else is signing with its key. The warning lasts a day, so that the operator does not miss it.
-const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
     /// Detects that a peer has published the cluster's block. If `head` is the block that the cluster agreed on for a pending proposal,
@@ -124,13 +119,6 @@ impl ChainClient {
             return false;
         };
         if decided.is_some_and(|decided| decided != block.root) {
-            tracing::error!(
-                topic = "tracker", %slot, block = %block.root,
-                help = "find out what else is signing with its key",
-                "Found a block from this validator that the cluster did not agree on"
-            );
-            let end = self.config.clock.now().plus_ms(FOREIGN_BLOCK_SHOWN_MS);
-            self.config.status.update(|state| state.note_risk_until(Risk::ForeignBlock, end));
             return false;
         }
         self.await_block(duty, block.root);

@@ -2,6 +2,8 @@
 //!
 //! Blocks are fetched only while something awaits inclusion, and at the [`Pace`] of optional requests. If a beacon node does not provide
 //! the data, the outcome stays unknown. It never counts as not included.
+//!
+//! The engine is told what the included messages say, because they may be from a second signer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -10,7 +12,7 @@ use std::time::Duration;
 use beacon::api::block::Block;
 use beacon::client::AtSlot;
 use diagnosis::history::Inclusion;
-use duty::{Duty, DutyKind, Publication};
+use duty::{Duty, DutyKind, Publication, Sighting};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
 use parking_lot::MutexGuard;
 
@@ -18,7 +20,7 @@ use super::ChainClient;
 use super::pace::{Effort, Pace, Withheld};
 
 /// The number of slots between a published block and the last check that it is on chain. Reorgs are rarely deeper.
-const SLOTS: u64 = 6;
+pub(super) const SLOTS: u64 = 6;
 
 /// For how many slots to keep checking a published block while no beacon node can say whether it is on chain.
 const SLOTS_IN_DOUBT: u64 = 64;
@@ -173,15 +175,20 @@ impl ChainClient {
             let signed = members.into_iter().zip(block.sync_bits()).filter(|(_, signed)| *signed);
             return Ok(Some(signed.map(|(member, _)| member).collect()));
         }
-        let aggregates: Vec<_> =
-            block.attestations().iter().filter(|aggregate| aggregate.slot() == duty.slot).collect();
-        if aggregates.is_empty() {
+        if lacks_votes_for(block, duty) {
             return Ok(Some(Vec::new()));
         }
+
         let committees = client.committees(spec.epoch_of(duty.slot), duty.slot).await?;
-        let voters: Option<Vec<_>> =
-            aggregates.iter().map(|aggregate| aggregate.voters(&committees)).collect();
-        Ok(voters.map(|voters| voters.concat()))
+        let Some(attestations) = self.own_attestations(block, duty.slot, &committees) else {
+            return Ok(None);
+        };
+
+        let voters = attestations.iter().flat_map(|attestation| attestation.validators.clone()).collect();
+        for attestation in attestations {
+            self.report_sighting(Sighting::Attestation(attestation)).await;
+        }
+        Ok(Some(voters))
     }
 
     /// Tracks whether a published block is on chain, checking once per slot. The block counts as orphaned only if it is missing at the last
@@ -268,7 +275,7 @@ mod tests {
     use axum::routing::get;
     use axum::{Json, Router};
     use duty::{Input, Time};
-    use eth::{Address, Fork, SingleAttestation};
+    use eth::{Address, AttestationData, Fork, PublicKeyBytes, SignatureBytes, SingleAttestation};
     use serde_json::{Value, json};
 
     use super::*;
@@ -284,7 +291,10 @@ mod tests {
             _ => return Err(StatusCode::FORBIDDEN),
         };
         Ok(Json(json!({ "data": { "message": { "slot": Slot(slot), "proposer_index": "1", "body": {
-            "attestations": [{ "data": { "slot": "5" }, "committee_bits": committees, "aggregation_bits": votes }],
+            "attestations": [{
+                "data": AttestationData { slot: Slot(5), ..AttestationData::default() }, "signature": SignatureBytes::default(),
+                "committee_bits": committees, "aggregation_bits": votes,
+            }],
             "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x00" },
             "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
         } } } })))
@@ -316,6 +326,8 @@ mod tests {
             .route("/eth/v1/beacon/headers/{id}", get(header))
             .route("/eth/v2/beacon/blocks/{slot}", get(block));
         let chain = chain_of(Fork::Fulu, beacon_node).await;
+        let own = |index: u8| (ValidatorIndex(index.into()), cluster::GroupKey(PublicKeyBytes([index; 48])));
+        chain.state.indices.lock().extend([11, 12, 13].map(own));
         let vote = |index| SingleAttestation {
             attester_index: ValidatorIndex(index),
             ..SingleAttestation::default()

@@ -24,6 +24,7 @@ mod gloas;
 mod gloas_blocks;
 mod liveness;
 mod registrations;
+mod search;
 mod several;
 mod upkeep;
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use duty::{BrakeRecord, Input};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
-use reconfiguration::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step, StoredBrake};
+use reconfiguration::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step};
 use store::clock::{next_tick, unix_now};
 use tokio::sync::{mpsc, watch};
 
@@ -32,8 +32,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// Runs the state machine that decides when the node backs up, expires or replaces its key shares, and when it restarts or stops. Executes
 /// the resulting actions until the task is aborted.
 ///
-/// `brake` lists the slashed validators that have made the duty engine halt signing. This task saves that list, so that the halt survives a
-/// restart.
+/// `brake` says what has made the duty engine halt signing. This task saves it, so that the halt survives a restart.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
     mut files: DirectoryWatch,
@@ -64,7 +63,7 @@ pub(super) async fn run(
             operators: &context.peer_reports.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             proposals: &context.chain.state.proposals.lock().clone(),
-            slashed: &brake.borrow_and_update().slashed.clone(),
+            brake: &brake.borrow_and_update().clone(),
             leaves_after: *context.leaves_after.lock(),
         });
         context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
@@ -131,8 +130,8 @@ async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
 async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &mpsc::Sender<Input>) {
     match action {
         Action::QueryPeers => context.host.refresh_peer_info(),
-        Action::PassBrake(StoredBrake { slashed, acknowledged }) => {
-            let _ = engine.send(Input::Brake(BrakeRecord { slashed, acknowledged })).await;
+        Action::PassBrake(stored) => {
+            let _ = engine.send(Input::Brake(stored)).await;
         }
         Action::SetEngineStopped(are_contradicted) => {
             let _ = engine.send(Input::SharesContradicted(are_contradicted)).await;

@@ -4,7 +4,10 @@
 //! `reconfiguration::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the
 //! files that mark a check as pending.
 
-use eth::Spec;
+use std::collections::BTreeSet;
+
+use cluster::GroupKey;
+use eth::{Epoch, Spec};
 use reconfiguration::node_state::Watch;
 use reconfiguration::start::{Circumstances, Precautions};
 use store::clock::EpochClock;
@@ -12,19 +15,23 @@ use store::ledger_setup;
 
 use crate::{Config, Error};
 
-const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: duties start once no other client has \
-    attested with them for the period set by --doppelganger-epochs";
+const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: each validator starts signing once it has been \
+    active, with no attestation from another client, for the period set by --doppelganger-epochs";
 
 /// Which safety checks a starting node must pass before it signs. There are two: a doppelganger check, and asking the peers whether its
 /// slashing protection database is missing signatures.
-#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct StartupChecks {
     /// True if the node assumes that its slashing protection database is up to date. If false, it first asks its peers whether the database
     /// is missing signatures.
     pub(crate) trusts_ledger: bool,
     /// The length of the doppelganger check in epochs, or zero for no check.
     pub(crate) doppelganger_epochs: u64,
+    /// The validators that have not passed the doppelganger check. `None` stands for all.
+    pub(crate) unchecked: Option<BTreeSet<GroupKey>>,
     pub(crate) is_restored: bool,
+    /// The highest target epoch among the database's records, for the gap check. Known once the database is open.
+    pub(crate) last_attested: Option<Epoch>,
 }
 
 impl StartupChecks {
@@ -63,7 +70,11 @@ impl StartupChecks {
         Ok(StartupChecks {
             trusts_ledger: precautions.trusts_ledger,
             doppelganger_epochs: if runs_doppelganger_check { config.doppelganger_epochs } else { 0 },
+            unchecked: runs_doppelganger_check
+                .then(|| ledger_setup::unchecked_validators(&config.data))
+                .flatten(),
             is_restored: precautions.is_restored,
+            last_attested: None,
         })
     }
 }

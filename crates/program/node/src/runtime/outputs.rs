@@ -1,7 +1,9 @@
 //! Carries out the actions that the duty engine requests, such as sending messages to peers or querying a beacon node.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::GroupKey;
 use duty::{
     ConsensusMessage, Duty, DutyKind, EngineEvent, Input, Marker, Output, PartialSet, PeerMessage, To,
 };
@@ -45,6 +47,10 @@ impl Runtime {
                 self.followed = Some(head);
             }
             Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
+            Output::SearchBlocks(search) => self.spawn(|parts| parts.chain.clone().search_blocks(search)),
+            Output::VerifySighting { sighting, key, evidence } => {
+                self.spawn(|parts| parts.chain.clone().verify_sighting(sighting, key, evidence))
+            }
             Output::ExchangePriorities { slot, timeout_ns } => self.exchange_priorities(slot, timeout_ns),
             Output::AnnounceHead(head) => {
                 _ = self.parts.chain.state.progress.peers_head.send_replace(Some(head))
@@ -111,6 +117,7 @@ impl Runtime {
                 ledger_setup::remove_charon_marker(&self.parts.data);
                 self.end_restore();
             }
+            Output::StoreUnchecked(validators) => self.store_unchecked(&validators),
             Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
             Output::Event(event) => {
                 let event = event_log::since_start(event, self.began, &self.parts.spec);
@@ -121,8 +128,19 @@ impl Runtime {
         }
     }
 
+    fn store_unchecked(&self, validators: &BTreeSet<GroupKey>) {
+        // From here on, the check is only about other clients.
+        self.parts.status.update(|state| state.is_restored = false);
+        if let Err(error) = ledger_setup::write_unchecked_validators(&self.parts.data, validators) {
+            tracing::warn!(
+                topic = "ledger", %error,
+                "Failed to save the doppelganger check's progress, so the next start will repeat it"
+            );
+        }
+        self.end_restore();
+    }
+
     fn end_doppelganger_check(&self) {
-        self.parts.status.update(|state| state.is_checking_for_doppelgangers = false);
         if let Err(error) = ledger_setup::remove_doppelganger_marker(&self.parts.data) {
             tracing::warn!(
                 topic = "ledger", %error,
@@ -135,7 +153,7 @@ impl Runtime {
     /// Deletes the file that marks the node as restored from a backup, once both startup checks have finished. One asks the peers whether
     /// the slashing protection database is missing signatures, and the other is the doppelganger check.
     fn end_restore(&self) {
-        if self.parts.engine.start_check().is_none() && !self.parts.engine.is_checking_for_doppelgangers() {
+        if self.parts.engine.start_check().is_none() && !self.parts.engine.waits_after_restore() {
             store::backups::remove_restored_marker(&self.parts.data);
         }
     }
@@ -191,6 +209,9 @@ impl Runtime {
                 self.parts.peer_reports.update(qbft::PeerIndex(share.number() - 1), |signer| {
                     signer.attested_in = signer.attested_in.max(epoch)
                 });
+            }
+            EngineEvent::Decided { duty, .. } if duty.kind == DutyKind::Proposer => {
+                tokio::spawn(self.parts.chain.clone().watch_decided_slot(duty.slot));
             }
             EngineEvent::BeaconNodes(overview) => self.parts.chain.note_overview(overview),
             EngineEvent::BeaconNode { source, condition } => {

@@ -87,9 +87,10 @@ impl Runtime {
         lacks_shares || engine.withholds().is_some() || engine.is_checking_for_doppelgangers()
     }
 
-    /// Copies two facts from the duty engine to the node's status and metrics:
+    /// Copies these facts from the duty engine to the node's status and metrics:
     ///
     /// - Whether the engine is withholding attestations as a precaution against slashing.
+    /// - Whether the doppelganger check holds back all active validators.
     /// - The progress of the startup check that the slashing protection database is up to date, such as how many peers have responded.
     pub(super) fn note_withheld(&mut self) {
         let check = self.parts.engine.start_check();
@@ -106,6 +107,11 @@ impl Runtime {
                     "Waiting for the startup slashing protection check"
                 );
             }
+        }
+        let is_checking = self.parts.engine.is_checking_for_doppelgangers();
+        if is_checking != self.is_checking_for_doppelgangers {
+            self.is_checking_for_doppelgangers = is_checking;
+            self.parts.status.update(|state| state.is_checking_for_doppelgangers = is_checking);
         }
         let withheld = self.parts.engine.withholds();
         if withheld != self.withheld {

@@ -156,8 +156,12 @@ impl Node {
 
         let watermark_file = WatermarkFile::of(&config.data, membership.lock.lock_hash);
         let began = unused_since.unwrap_or_else(|| clock.now());
-        let engine = Engine::new(settings::engine(config, membership, spec, startup_checks), began)
-            .restored(startup_checks.is_restored);
+        let mut engine = Engine::new(settings::engine(config, membership, spec, &startup_checks), began)
+            .restored(startup_checks.is_restored)
+            .checking_only(startup_checks.unchecked.as_ref());
+        if config.checks_gaps() {
+            engine = engine.checking_gaps(startup_checks.last_attested);
+        }
         status.update(|state| state.is_restored = startup_checks.is_restored);
         status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
         let engine = engine.remembering(watermark_file.load());
@@ -185,7 +189,7 @@ impl Node {
             new_shares_begin: first_slot,
             peer_watermarks,
             brake,
-            recorder: Recorder::start(settings::recorder(config, membership, spec, startup_checks, began)?),
+            recorder: Recorder::start(settings::recorder(config, membership, spec, &startup_checks, began)?),
             keys: membership.key_table(),
             metrics: parts.metrics.clone(),
             status: Arc::clone(status),

@@ -198,7 +198,7 @@ pub(super) fn recorder(
     config: &Config,
     membership: &Membership,
     spec: &Arc<Spec>,
-    startup_checks: StartupChecks,
+    startup_checks: &StartupChecks,
     began: Time,
 ) -> Result<recording::RecorderConfig, Error> {
     Ok(recording::RecorderConfig {
@@ -210,7 +210,10 @@ pub(super) fn recorder(
         min_bid_gwei: config.builder_min_bid,
         trusts_ledger: startup_checks.trusts_ledger,
         doppelganger_epochs: startup_checks.doppelganger_epochs,
+        unchecked: startup_checks.unchecked.clone(),
         is_restored: startup_checks.is_restored,
+        checks_gaps: config.checks_gaps(),
+        last_attested: startup_checks.last_attested,
         rules: rules(config),
         beacon_nodes: config.beacon_rules(),
         began,
@@ -224,7 +227,7 @@ pub(super) fn engine(
     config: &Config,
     membership: &Membership,
     spec: &Spec,
-    startup_checks: StartupChecks,
+    startup_checks: &StartupChecks,
 ) -> duty::Config {
     duty::Config {
         spec: spec.clone(),

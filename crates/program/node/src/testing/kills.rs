@@ -99,7 +99,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::PREVIOUS_LOCKS, BY_SWITCH),
     (names::SHARES_BEGIN, BY_SWITCH),
     (names::AFTER_CHARON, MARKER),
-    (names::KEYS_WATCHED, MARKER),
+    (names::KEYS_WATCHED, "a lost or damaged list of unchecked validators only repeats a precaution"),
     ("restored", MARKER),
     (names::NEXT, "a DKG writes it, and the program's tests kill nodes in DKGs"),
     (names::LEFT, "it is written once, when the node stops for good"),

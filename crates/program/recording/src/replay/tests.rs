@@ -49,6 +49,9 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         min_bid_gwei: 0,
         trusts_ledger: true,
         doppelganger_epochs: 0,
+        unchecked: None,
+        checks_gaps: false,
+        last_attested: None,
         is_restored: false,
         rules: ConsensusRules::CHARON,
         beacon_nodes: Default::default(),
@@ -228,10 +231,28 @@ fn lines_with_a_source_a_clock_or_liveness_keep_their_names_and_meaning() {
             "ahead_ns: 9, wall_ahead_ns: -4, doubt_ns: 3",
         ),
         (r#"{"wall_time":-7}"#, "WallTime { ahead_ns: -7 }"),
-        (r#"{"liveness":{"epoch":"3","live":["KEY"]}}"#, "live: Some({"),
-        (r#"{"liveness":{"epoch":"3","live":null}}"#, "live: None"),
+        (r#"{"liveness":{"epoch":"3","live":["KEY"]}}"#, "liveness: Some(Liveness { live: {group key"),
+        (r#"{"liveness":{"epoch":"3","live":null}}"#, "liveness: None"),
+        (r#"{"liveness":{"epoch":"3","live":[],"inactive":["KEY"]}}"#, "inactive: {group key"),
+        (r#"{"blocks_searched":null}"#, "BlocksSearched(None)"),
+        (
+            r#"{"blocks_searched":{"since":"8","head":ROOT,"head_slot":"12","attestations":[INCLUDED]}}"#,
+            "included_in: Slot(10)",
+        ),
+        (r#"{"attestation_sighted":INCLUDED}"#, "validators: [ValidatorIndex(7)]"),
+        (r#"{"block_sighted":["9",ROOT]}"#, "Sighted(Block { slot: Slot(9)"),
+        (r#"{"sighting_verified":[EVIDENCE,true]}"#, "kind: DoubleVote }, is_valid: true"),
+        (
+            r#"{"brake":{"slashed":[],"acknowledged":[],"evidence":[EVIDENCE],"acknowledged_until":"4"}}"#,
+            "DoubleVote }}, acknowledged_until: Some(Slot(4))",
+        ),
     ] {
         let line = line.replace("KEY", &key.to_string()).replace("VALUE", &value);
+        let line = line
+            .replace("EVIDENCE", r#"{"slot":"9","validator":"7","kind":"double_vote"}"#)
+            .replace("INCLUDED", r#"{"included_in":"10","data":DATA,"validators":["7"]}"#)
+            .replace("DATA", &serde_json::to_string(&eth::AttestationData::default()).expect("text"))
+            .replace("ROOT", &format!(r#""{}""#, Root::ZERO));
         let Ok(Recorded::Input(input)) = read(&line) else { panic!("no input: {line}") };
         assert!(format!("{input:?}").contains(meaning), "{input:?}");
         assert_eq!(serde_json::to_string(&InputCopy::of(&input).line(&codec)).expect("text"), line);

@@ -1,23 +1,20 @@
 //! Looks up the validators on chain for two checks, and skips the lookup if neither applies:
 //!
 //! - If the node is stopped, counts the cluster's validators that are active on chain, and so have duties that this node is missing.
-//! - If a doppelganger check is pending, tests whether the beacon nodes serve the liveness API that it needs.
+//! - Unless the doppelganger check is disabled, tests whether the beacon nodes serve the block search.
 
 use beacon::api::Validator;
 use beacon::client::Client;
 use cluster::Lock;
-use diagnosis::probes::validators::{Liveness, Validators};
-use eth::{Epoch, Spec, ValidatorIndex};
+use diagnosis::probes::validators::Validators;
+use eth::{Spec, ValidatorIndex};
 use futures::future::join_all;
 use store::clock::EpochClock;
 use store::{DataDirectory, ledger_setup, names};
 
 use super::Config;
 
-/// Runs two checks on the cluster's validators, each only if it applies. If neither applies, returns an empty result.
-///
-/// - If the Phalanx node is stopped, counts the active validators, so that the operator can be warned about missed duties.
-/// - If the node has a doppelganger check ahead, tests whether each beacon node serves the liveness API that the check needs.
+/// Runs both checks, each only if it applies.
 ///
 /// `clients` has one API client per beacon node. `has_responded` is true if the Phalanx node responded at its monitoring address, and so is
 /// not stopped.
@@ -33,26 +30,27 @@ pub(super) async fn probe(
     let epoch = EpochClock::of(spec).current_epoch();
 
     let is_stopped = !has_responded && has_stopped(data);
-    let has_new_shares = state.wait.is_none() && state.unused_shares(lock.lock_hash).is_some();
-    let has_check_ahead = config.doppelganger_epochs > 0
-        && !has_new_shares
-        && ledger_setup::needs_doppelganger_check(data, epoch).unwrap_or(false);
-    if !is_stopped && !has_check_ahead {
+    let searches_blocks = config.doppelganger_epochs > 0;
+    if !is_stopped && !searches_blocks {
         return Validators::default();
     }
 
+    let has_new_shares = state.wait.is_none() && state.unused_shares(lock.lock_hash).is_some();
+    let needs_search = !has_new_shares
+        && !state.is_restored()
+        && ledger_setup::needs_doppelganger_check(data, epoch).unwrap_or(false);
+
     let validators = look_up(lock, clients).await;
-    let mut probed = Validators { is_restored: state.is_restored(), ..Validators::default() };
+    let mut probed = Validators { needs_search, ..Validators::default() };
     if is_stopped {
         probed.active_while_stopped =
             validators.iter().filter(|validator| validator.status.is_active()).count();
     }
 
-    // The doppelganger check makes no liveness request for validators that are not on the chain.
-    if has_check_ahead && let Some(validator) = validators.first() {
-        let previous = Epoch(epoch.0.saturating_sub(1));
-        probed.liveness =
-            join_all(clients.iter().map(|client| liveness(client, previous, validator.index))).await;
+    // The search reads no blocks for validators that are not on the chain.
+    if searches_blocks && let Some(validator) = validators.first() {
+        probed.searches =
+            join_all(clients.iter().map(|client| test_search(client, validator.index, spec))).await;
     }
     probed
 }
@@ -80,10 +78,7 @@ async fn look_up(lock: &Lock, clients: &[Client]) -> Vec<Validator> {
     Vec::new()
 }
 
-async fn liveness(client: &Client, epoch: Epoch, index: ValidatorIndex) -> (String, Liveness) {
-    let response = match client.liveness(epoch, &[index]).await {
-        Ok(_) => Liveness::Served,
-        Err(error) => error.liveness_rejection().map_or(Liveness::Unknown, Liveness::Rejected),
-    };
-    (client.endpoints().concat(), response)
+async fn test_search(client: &Client, index: ValidatorIndex, spec: &Spec) -> (String, Result<(), String>) {
+    let outcome = client.test_block_search(index, spec).await;
+    (client.endpoints().concat(), outcome.map_err(|error| error.to_string()))
 }

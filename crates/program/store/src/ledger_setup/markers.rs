@@ -2,8 +2,9 @@
 //! and written only if a node's first start needs that check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with those keys. So at its
-//! first start, the node watches for such attestations. If the node restarts during the check, the marker makes it resume. Later starts run
-//! no new check, because it would mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. If the node restarts during the check, the marker makes it resume for the
+//! validators that have not passed. Later starts run no new check,
+//! because it would mistake the cluster's own attestations for another client's.
 //!
 //! **Migration from Charon.** Charon, Obol's distributed validator client, keeps no slashing protection database. So a new database lacks
 //! what Charon has signed. While this marker exists, the node:
@@ -11,13 +12,18 @@
 //! - signs only after the last epoch and slot that Charon could have signed;
 //! - waits for its peers to confirm that the database is up to date, even with `--trust-ledger`, which normally skips that wait.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use cluster::GroupKey;
 use eth::Epoch;
 use slashing::Interchange;
 
 use super::{declaration, declared, exists, read_history};
-use crate::{DataDirectory, Error, directory, names};
+use crate::{DataDirectory, Error, cluster_files, directory, names};
+
+/// The size limit for the list of unchecked validators. It is enough for more than 100,000.
+const MAX_LIST_BYTES: usize = 16 << 20;
 
 /// Returns whether the node must run the doppelganger check at this start. If so, makes sure that a marker file records the check, so that
 /// a restart resumes it.
@@ -121,6 +127,30 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
     directory::replace_file(&data.path(names::KEYS_WATCHED), b"", 0o644)
 }
 
+/// Returns the validators that a running doppelganger check still covers. `None` stands for all, and is also the result for a marker that
+/// cannot be read.
+///
+/// A restored node waits for another reason too. It checks single validators only if their keys were split.
+pub fn unchecked_validators(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
+    let json = cluster_files::read("the marker file", &data.path(names::KEYS_WATCHED), "", MAX_LIST_BYTES);
+    let listed = json.ok().and_then(|json| serde_json::from_slice(&json).ok());
+
+    let needs_none = data.node_state().is_restored() && !are_keys_split(data);
+    listed.or(needs_none.then(BTreeSet::new))
+}
+
+/// Stores the validators that have not passed the doppelganger check, so that a restart does not check the others again.
+///
+/// # Errors
+/// The marker cannot be written.
+pub fn write_unchecked_validators(
+    data: &DataDirectory,
+    validators: &BTreeSet<GroupKey>,
+) -> Result<(), Error> {
+    let json = serde_json::to_vec(validators).expect("keys always make JSON");
+    directory::replace_file(&data.path(names::KEYS_WATCHED), &json, 0o644)
+}
+
 /// Ends the doppelganger check by deleting the marker file that makes a restarted node resume it. Does nothing if there is no marker.
 ///
 /// # Errors
@@ -207,7 +237,6 @@ pub fn remove_charon_marker(data: &DataDirectory) {
 mod tests {
     use std::fs;
 
-    use cluster::GroupKey;
     use eth::{PublicKeyBytes, Root};
     use serde_json::{Value, json};
 
@@ -262,6 +291,27 @@ mod tests {
         }
         assert!(!begins(8, Some(9), "ledger"), "a later import");
         assert!(!begins(8, Some(9), names::PEER_WATERMARKS), "the ledger was lost");
+    }
+
+    #[test]
+    fn the_marker_lists_the_unchecked_validators_and_otherwise_stands_for_all() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::new(place.path().join(names::LOCK), place.path().join("ledger"));
+        let marker = data.path(names::KEYS_WATCHED);
+
+        write_unchecked_validators(&data, &[KEY].into()).expect("written");
+        assert_eq!(fs::read_to_string(&marker).expect("read"), format!(r#"["0x{}"]"#, "01".repeat(48)));
+        assert_eq!(unchecked_validators(&data), Some([KEY].into()));
+
+        for content in ["", r#"["0x01"#] {
+            fs::write(&marker, content).expect("written");
+            assert_eq!(unchecked_validators(&data), None, "{content}");
+        }
+
+        crate::backups::mark_restored(&data).expect("written");
+        assert_eq!(unchecked_validators(&data), Some([].into()), "keys from a ceremony");
+        fs::write(data.path(names::KEYS_SPLIT), "").expect("written");
+        assert_eq!(unchecked_validators(&data), None);
     }
 
     #[test]

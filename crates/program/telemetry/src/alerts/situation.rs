@@ -262,7 +262,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
     Some(match (finding.key, facts.readiness) {
         (Subject::Brake, _) => {
-            with(&key, "The slashing was acknowledged, so this node can sign again").after(0)
+            with(&key, "The slashing brake was released, so this node can sign again").after(0)
         }
         (Subject::Slashed, _) => with(&format!("{key}/{}", facts.slashed), "").after(0),
         (Subject::OwnLock, _) => with(&key, "This node's cluster lock matches its peers' again"),
@@ -332,10 +332,8 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Degradation(Degradation::FeeRecipients(_)), _) => {
             with(&key, "The beacon node is accepting the fee recipients again")
         }
-        (Subject::Degradation(Degradation::Liveness), _) => {
-            // Peers that attest end the check within an epoch.
-            let debounce_s = if finding.level == Level::Wrong { DEBOUNCE_S } else { 2 * epoch_s };
-            with(&key, "The doppelganger check is no longer stuck").after(debounce_s)
+        (Subject::Degradation(Degradation::BlockSearch), _) => {
+            with(&key, "The block search is working again")
         }
         (Subject::Degradation(Degradation::Registrations), _) => {
             with(&key, "Builder registrations are being accepted again")
@@ -365,7 +363,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             _,
         ) => return None,
         // Nothing can prove that this is resolved, so its expiry is not reported.
-        (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
+        (Subject::Risk(Risk::SecondSigner), _) => with(&key, ""),
         (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", finding.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,

@@ -66,6 +66,8 @@ pub struct Beacon {
     pub responds_while_optimistic: bool,
     /// Whether it reports the first validator as slashed.
     pub reports_slashing: bool,
+    /// What it shows of the attestations in blocks.
+    pub block_reading: BlockReading,
     /// Whether it has aggregates and contributions.
     pub aggregates: bool,
     /// Votes in its aggregates.
@@ -80,6 +82,19 @@ pub struct Beacon {
     pub skips: u64,
     /// What it puts into its blocks.
     pub builds: Builds,
+}
+
+/// How a beacon node responds to the block search and the inclusion check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlockReading {
+    /// It shows what the chain has.
+    Right,
+    /// It rejects the requests.
+    Refused,
+    /// It attributes other validators' attestations to the cluster's, as after a reorg. Their signatures do not verify.
+    WrongCommittees,
+    /// It makes up attestations and blocks, with public keys under which they verify.
+    Forged,
 }
 
 /// What a payload with transactions usually pays, in Gwei.
@@ -206,6 +221,7 @@ impl Default for Beacon {
             unverified: None,
             responds_while_optimistic: false,
             reports_slashing: false,
+            block_reading: BlockReading::Right,
             aggregates: true,
             votes: 30,
             participants: 6,

@@ -40,6 +40,7 @@ requests! {
     Checkpoints = Output::PollCheckpoints { .. },
     Header = Output::CheckBlock { .. },
     Liveness = Output::CheckLiveness(_),
+    BlockSearch = Output::SearchBlocks(_),
     Register = Output::Register(_),
     Subscribe = Output::Subscribe(_),
     PublishAttestations = Output::Publish { what: Publication::Attestations(_), .. },
@@ -63,6 +64,8 @@ requests! {
         | Output::DeleteMarker(_)
         | Output::StoreSelections { .. }
         | Output::StoreBrake(_)
+        | Output::StoreUnchecked(_)
+        | Output::VerifySighting { .. }
         | Output::StoreWatermarks(_)
         | Output::Send { .. }
         | Output::SendMessage { .. }

@@ -157,8 +157,9 @@ mod tests {
     }
 
     fn aggregate(aggregator: &str) -> Value {
-        let data = json!({ "slot": "9" });
-        let aggregate = json!({ "data": data, "aggregation_bits": "0x03", "committee_bits": "0x02" });
+        let data = eth::AttestationData { slot: eth::Slot(9), ..Default::default() };
+        let signature = eth::SignatureBytes::ZERO;
+        let aggregate = json!({ "data": data, "aggregation_bits": "0x03", "committee_bits": "0x02", "signature": signature });
         json!({ "message": { "aggregator_index": aggregator, "aggregate": aggregate }, "signature": "0x" })
     }
 

@@ -242,7 +242,10 @@ async fn a_beacon_node_is_subscribed_early_and_again_after_rejections_and_a_rest
 /// Validator 0 proposes block 6, which has the vote and the sync committee message of validator 1 for slot 5.
 fn block_6() -> Value {
     json!({ "data": { "message": { "slot": "6", "proposer_index": "0", "body": {
-        "attestations": [{ "data": { "slot": "5" }, "committee_bits": "0x01", "aggregation_bits": "0x06" }],
+        "attestations": [{
+            "data": eth::AttestationData { slot: Slot(5), ..Default::default() }, "signature": eth::SignatureBytes::default(),
+            "committee_bits": "0x01", "aggregation_bits": "0x06",
+        }],
         "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x02" },
         "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
     } } } })

@@ -149,10 +149,10 @@ fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), F
             tracing::debug!(topic = "change", "Verified the next cluster lock");
         }
         Action::SweepBundles => recovery.share_bundles.sweep(),
-        Action::StoreBrake(slashed) => {
-            let stored = store::brake::read(data)?.slashed;
-            let all_slashed = stored.union(&slashed).copied().collect();
-            store::brake::write_slashed(data, all_slashed)?;
+        Action::StoreBrake(record) => {
+            let mut stored = store::brake::read(data)?;
+            stored.merge(record);
+            store::brake::write_causes(data, &stored)?;
         }
         Action::Keys(KeyAction::Seal(lock, recipients)) => recovery.share_bundles.seal(lock, &recipients)?,
         Action::Keys(KeyAction::ForgetSecret) => std::fs::remove_dir_all(data.path(names::RECOVERY))?,

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use duty::BrakeRecord;
-use reconfiguration::lifecycle::{Disk, Exit, StoredBrake};
+use reconfiguration::lifecycle::{Disk, Exit};
 use store::exits::ExitStore;
 use store::lock_rotation::OldShares;
 use store::{backups, names, recovery};
@@ -120,9 +119,7 @@ impl Snapshot {
                 share_bundles: bundles,
                 has_bundle_at_peer: protocol.share_bundles.peer_has_our_bundle(),
                 uncarried_exits,
-                brake: brake
-                    .ok()
-                    .map(|BrakeRecord { slashed, acknowledged }| StoredBrake { slashed, acknowledged }),
+                brake: brake.ok(),
             },
         }
     }

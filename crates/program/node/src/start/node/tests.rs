@@ -188,7 +188,7 @@ fn the_engine_and_the_client_have_the_beacon_nodes_in_the_same_order() {
         &config,
         &membership,
         &crate::chain::tests::local_spec(Fork::Fulu),
-        StartupChecks::default(),
+        &StartupChecks::default(),
     );
     let roles = vec![Role::Main, Role::Fallback, Role::Spare];
     assert_eq!(engine.beacon_nodes, BeaconRules { roles, quorum: Some(2), two_clients: true });
@@ -207,7 +207,7 @@ fn the_engine_learns_that_the_client_needs_full_blocks() {
             &config,
             &membership,
             &crate::chain::tests::local_spec(Fork::Fulu),
-            StartupChecks::default(),
+            &StartupChecks::default(),
         );
         assert_eq!(
             (engine.rules.needs_full_blocks, engine.rules.protocol),

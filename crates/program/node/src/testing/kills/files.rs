@@ -251,7 +251,8 @@ pub(super) fn read_bundles(scene: &Scene) -> u8 {
 pub(super) fn open_brake(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let slashed = (1..=number.into()).map(ValidatorIndex).collect();
-        store::brake::write_slashed(&scene.data, slashed).expect("it is stored");
+        store::brake::write_causes(&scene.data, &duty::BrakeRecord { slashed, ..Default::default() })
+            .expect("it is stored");
     })
 }
 

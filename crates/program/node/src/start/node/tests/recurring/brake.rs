@@ -18,8 +18,10 @@ const SLASHED: ValidatorIndex = ValidatorIndex(2);
 
 /// Gives a node that has not started a slashing to remember. Its operator has acknowledged it, so the duties go on.
 pub(super) fn store_earlier_slashing(data: &DataDirectory) {
-    store::brake::write_slashed(data, [SLASHED].into()).expect("it is stored");
-    store::brake::write_acknowledged(data, [SLASHED].into()).expect("it is stored");
+    let record =
+        duty::BrakeRecord { slashed: [SLASHED].into(), acknowledged: [SLASHED].into(), ..Default::default() };
+    store::brake::write_causes(data, &record).expect("it is stored");
+    store::brake::write_acknowledged(data, &record).expect("it is stored");
 }
 
 pub(super) async fn assert_stored_again(action: &str, data: DataDirectory) {

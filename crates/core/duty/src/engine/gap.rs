@@ -1,0 +1,158 @@
+//! Runs the block search for the gap check and the doppelganger check, and verifies the peers' signatures that can end their waits.
+
+use cluster::GroupKey;
+use eth::{Epoch, Slot};
+use qbft::PeerIndex;
+
+use super::{Engine, Job, MAX_JOBS};
+use crate::gap::GapCheck;
+use crate::{
+    DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult, Sighting, Verify,
+};
+
+impl Engine {
+    /// Enables the gap check. `last_attested` is the highest target epoch among the slashing DB's records. It must not come from a floor,
+    /// which a start or a single peer can raise.
+    pub fn checking_gaps(mut self, last_attested: Option<Epoch>) -> Engine {
+        let is_before_genesis = self.began < self.window.slot_start(Slot(0));
+        let last_attested = last_attested.or(is_before_genesis.then_some(Epoch(0)));
+        self.gap = Some(GapCheck::new(last_attested, qbft::faults(self.config.peers)));
+        self
+    }
+
+    /// Returns why the gap check holds back the decided duty, and records that it does.
+    pub(super) fn wait_for_gap_check(&mut self, duty: Duty) -> Option<GapWait> {
+        let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
+        let gap = self.gap.as_mut()?;
+        let wait = gap.wait(self.window.spec().epoch_of(duty.slot), epoch, self.search.is_current(slot));
+        let Some(wait) = wait else {
+            self.own_messages.note_released(duty);
+            return None;
+        };
+
+        if matches!(wait, GapWait::Unsearched { .. }) {
+            gap.note_unsearched(epoch);
+        }
+        if self.own_messages.note_withheld(duty) {
+            self.search.hurry(slot);
+        }
+        Some(wait)
+    }
+
+    pub(super) fn advance_gap_check(&mut self, out: &mut Vec<Output>) {
+        let Some(gap) = &self.gap else { return };
+        let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
+        let wait = gap.wait(epoch, epoch, self.search.is_current(slot));
+
+        // A node that returns to a working cluster waits for a moment too. So a wait is reported only once it has cost a duty.
+        let reported = wait.filter(|_| self.own_messages.has_withheld_before(slot));
+        if reported != self.gap_wait {
+            self.gap_wait = reported;
+            out.push(Output::Event(EngineEvent::GapWait(reported)));
+        }
+
+        let was_waiting = std::mem::replace(&mut self.is_gap_waiting, wait.is_some());
+        if was_waiting && wait.is_none() && self.has_withheld {
+            self.retry_withheld_permits(out);
+        }
+    }
+
+    pub(super) fn advance_search(&mut self, out: &mut Vec<Output>) {
+        let slot = self.slot_at(self.now);
+        if !self.search.take_due(slot) {
+            return;
+        }
+
+        let is_for_gap = self.gap_check_needs_search() && self.upcoming_attesters().next().is_some();
+        let is_for_doppelgangers = self.doppelganger_check_needs_search();
+        if !is_for_gap && !is_for_doppelgangers {
+            return self.search.stop();
+        }
+
+        // The results name validators by their indices, which come with the duties.
+        if self.schedule.attesters_in(self.current_epoch()).is_some() {
+            out.push(Output::SearchBlocks(self.search.request(
+                slot,
+                !is_for_doppelgangers,
+                self.window.spec(),
+            )));
+        }
+    }
+
+    fn gap_check_needs_search(&self) -> bool {
+        let needs_search = self.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch()));
+        needs_search && !self.brake.is_engaged()
+    }
+
+    /// Returns the validators that are known to attest in this epoch or the next.
+    pub(super) fn upcoming_attesters(&self) -> impl Iterator<Item = &GroupKey> {
+        let epoch = self.current_epoch();
+        let epochs = [epoch, Epoch(epoch.0.saturating_add(1))];
+        epochs.into_iter().filter_map(|epoch| self.schedule.attesters_in(epoch)).flatten()
+    }
+
+    pub(super) fn handle_search_result(&mut self, result: Option<SearchResult>, out: &mut Vec<Output>) {
+        let is_own_slot = |slot| self.schedule.proposer(&self.window, slot).is_some();
+        self.search.finish(result.as_ref(), is_own_slot, self.window.spec());
+
+        if self.search.is_current(self.slot_at(self.now))
+            && let Some(gap) = &mut self.gap
+        {
+            gap.note_searched();
+        }
+        for attestation in result.into_iter().flat_map(|result| result.attestations) {
+            self.handle_sighting(Sighting::Attestation(attestation), out);
+        }
+    }
+
+    /// Whether this node needs to know if its peers' signatures for this kind of duty are valid under its own cluster lock.
+    pub(super) fn samples_shares(&self, kind: DutyKind) -> bool {
+        match self.waits_after_restore() {
+            true => kind == DutyKind::Attester,
+            false => self.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch())),
+        }
+    }
+
+    /// Verifies a peer's partial signature against the peer's public key share in this node's cluster lock. The validator's full signature
+    /// would not do, because it is the same whichever set of shares produced it.
+    ///
+    /// To limit the work, only one signature per peer and slot is verified.
+    pub(super) fn sample_share(
+        &mut self,
+        peer: PeerIndex,
+        duty: Duty,
+        key: GroupKey,
+        partial: &Partial,
+        out: &mut Vec<Output>,
+    ) {
+        if self.jobs.len() >= MAX_JOBS || self.sampled.get(&peer).is_some_and(|last| duty.slot <= *last) {
+            return;
+        }
+        self.sampled.insert(peer, duty.slot);
+
+        let signing_root = partial.signed.signing_root(self.window.spec());
+        let item = Verify { key, share: Some(partial.share), signing_root, signature: partial.signature };
+        let job = self.register_job(Job::Share { peer, epoch: self.window.spec().epoch_of(duty.slot) });
+        out.push(Output::Verify { job, items: vec![item] });
+    }
+
+    pub(super) fn handle_verified_share(
+        &mut self,
+        peer: PeerIndex,
+        epoch: Epoch,
+        good: &[bool],
+        out: &mut Vec<Output>,
+    ) {
+        if good != [true] {
+            return;
+        }
+
+        if let Some(gap) = &mut self.gap {
+            gap.note_signing_peer(peer, epoch);
+        }
+        let threshold = self.config.threshold;
+        self.update_check(DoppelgangerEnd::PeersSign, out, |check| {
+            check.note_verified_peer(peer, epoch, threshold);
+        });
+    }
+}

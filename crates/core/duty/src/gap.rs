@@ -1,0 +1,127 @@
+//! The *gap check*: a node that has not attested for two epochs makes sure that nobody else has taken over, before it signs again.
+//!
+//! The rollback check only asks peers, so a group of outdated nodes would vouch for each other. After a gap, a node therefore signs
+//! attestations and blocks only if f + 1 peers are signing, or if recent blocks have no attestation from its validators
+//! (docs/protocol/second-signer.md).
+
+use std::collections::BTreeMap;
+
+use eth::Epoch;
+use qbft::PeerIndex;
+
+use crate::Reason;
+
+/// A signer that attested in an epoch may sign for so many more epochs without a check. So whoever finds its attestation waits that long.
+const GRACE_EPOCHS: u64 = 2;
+
+/// For how many epochs duties wait for a block search that gives no result.
+const SEARCH_TIMEOUT_EPOCHS: u64 = 2;
+
+/// Why the gap check keeps a node from signing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapWait {
+    /// The validators have attested without this node.
+    Attested {
+        /// The epoch of the latest attestation found.
+        epoch: Epoch,
+        /// The epoch from which the node will sign, unless it finds another attestation.
+        until: Epoch,
+    },
+    /// No beacon node has served the recent blocks.
+    Unsearched {
+        /// The epoch from which the node will sign anyway.
+        until: Epoch,
+    },
+}
+
+impl GapWait {
+    pub(crate) fn reason(self) -> Reason {
+        match self {
+            GapWait::Attested { .. } => Reason::AttestedElsewhere,
+            GapWait::Unsearched { .. } => Reason::BlocksUnsearched,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct GapCheck {
+    faults: usize,
+    last_attested: Option<Epoch>,
+    /// The latest epoch in which each peer has sent a valid partial signature of an attestation or a block.
+    signing_peers: BTreeMap<PeerIndex, Epoch>,
+    /// The latest epoch for which a block includes an attestation from one of the validators.
+    last_on_chain: Option<Epoch>,
+    /// The first and the last epoch of the current run of duties that have waited for the block search.
+    unsearched: Option<(Epoch, Epoch)>,
+}
+
+impl GapCheck {
+    pub(crate) fn new(last_attested: Option<Epoch>, faults: usize) -> GapCheck {
+        GapCheck {
+            faults,
+            last_attested,
+            signing_peers: BTreeMap::new(),
+            last_on_chain: None,
+            unsearched: None,
+        }
+    }
+
+    pub(crate) fn note_attested(&mut self, epoch: Epoch) {
+        self.last_attested = self.last_attested.max(Some(epoch));
+        self.unsearched = None;
+    }
+
+    pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, epoch: Epoch) {
+        let latest = self.signing_peers.entry(peer).or_insert(epoch);
+        *latest = epoch.max(*latest);
+    }
+
+    pub(crate) fn note_on_chain(&mut self, epoch: Epoch) {
+        self.last_on_chain = self.last_on_chain.max(Some(epoch));
+    }
+
+    /// Records that a duty is waiting for the block search. The timeout runs only while duties wait, so that it cannot expire during an
+    /// outage of the beacon node.
+    pub(crate) fn note_unsearched(&mut self, now: Epoch) {
+        self.unsearched = Some((self.unsearched_since(now), now));
+    }
+
+    pub(crate) fn note_searched(&mut self) {
+        self.unsearched = None;
+    }
+
+    /// Whether signing depends on the chain: the node has a gap, and too few peers are signing.
+    pub(crate) fn needs_search(&self, now: Epoch) -> bool {
+        let has_gap = self.last_attested.is_none_or(|last| now >= end_of_grace(last));
+        let is_signing = |signed: &&Epoch| signed.0.saturating_add(1) >= now.0;
+        has_gap && self.signing_peers.values().filter(is_signing).count() <= self.faults
+    }
+
+    /// Returns why the node must not sign a duty of `duty_epoch` yet. `is_searched` says whether the block search is up to date.
+    pub(crate) fn wait(&self, duty_epoch: Epoch, now: Epoch, is_searched: bool) -> Option<GapWait> {
+        if !self.needs_search(now) {
+            return None;
+        }
+
+        if let Some(epoch) = self.last_on_chain
+            && duty_epoch < end_of_grace(epoch)
+        {
+            return Some(GapWait::Attested { epoch, until: end_of_grace(epoch) });
+        }
+
+        let until = Epoch(self.unsearched_since(now).0.saturating_add(SEARCH_TIMEOUT_EPOCHS));
+        (!is_searched && now < until).then_some(GapWait::Unsearched { until })
+    }
+
+    fn unsearched_since(&self, now: Epoch) -> Epoch {
+        match self.unsearched {
+            Some((first, last)) if now.0 <= last.0.saturating_add(SEARCH_TIMEOUT_EPOCHS) => first,
+            _ => now,
+        }
+    }
+}
+
+/// Returns the first epoch in which a signer that last attested in `epoch` has a gap.
+fn end_of_grace(epoch: Epoch) -> Epoch {
+    Epoch(epoch.0.saturating_add(GRACE_EPOCHS + 1))
+}

@@ -1,0 +1,152 @@
+//! The *block search*, which looks in recent blocks for attestations of the cluster's validators. The gap check and the doppelganger check
+//! both rely on it.
+//!
+//! The first request looks back to the start of the previous epoch. Each later request reads only the blocks that are new.
+
+use eth::{AttestationData, Epoch, Root, Slot, Spec, ValidatorIndex};
+
+/// How many of the latest slots with duties the gap check looks back at. On mainnet, each costs a few hundred kilobytes of committees.
+const SAMPLED_DUTIES: usize = 8;
+
+/// No rule waits for the blocks of the last so many slots, which may be late or missing.
+const LAG_SLOTS: u64 = 2;
+
+/// A request to search the beacon node's chain, from its head backwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockSearch {
+    /// Only attestations for this slot and later ones are wanted.
+    pub since: Slot,
+    /// The head of the previous search. That block and its ancestors need not be read again.
+    pub after: Option<Root>,
+    /// If set, only so many of the latest slots in which the cluster's validators had to attest are wanted.
+    pub sample: Option<usize>,
+}
+
+/// The result of a complete [`BlockSearch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SearchResult {
+    /// The first slot whose attestations were searched for. A sample makes it later than requested.
+    pub since: Slot,
+    /// The block at which the search started.
+    pub head: Root,
+    /// That block's slot.
+    pub head_slot: Slot,
+    /// The attestations found.
+    pub attestations: Vec<IncludedAttestation>,
+}
+
+/// An aggregate attestation in a block, to which some of the cluster's validators have contributed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IncludedAttestation {
+    /// The slot of the block that includes it.
+    pub included_in: Slot,
+    /// What it votes for.
+    pub data: AttestationData,
+    /// The cluster's validators among its attesters, going by the beacon node's current committees.
+    pub validators: Vec<ValidatorIndex>,
+}
+
+/// A message on chain that may be from one of the cluster's validators. Its signature has not been verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Sighting {
+    /// An attestation.
+    Attestation(IncludedAttestation),
+    /// A block in a slot in which the cluster had to propose.
+    Block {
+        /// The block's slot.
+        slot: Slot,
+        /// The block's root.
+        root: Root,
+    },
+}
+
+/// How far the search has got. At most one request is in flight.
+#[derive(Debug, Default)]
+pub(crate) struct SearchProgress {
+    /// The latest slot in which the engine has considered a request.
+    considered_in: Option<Slot>,
+    requested_in: Option<Slot>,
+    searched: Option<Searched>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Searched {
+    since: Slot,
+    head: Root,
+    /// No block up to this slot is unread.
+    until: Slot,
+    /// The slot of the latest request that found the beacon node's head up to date.
+    current_in: Option<Slot>,
+}
+
+impl SearchProgress {
+    /// Whether to consider a request now. True once a slot, and again after [`hurry`](Self::hurry).
+    pub(crate) fn take_due(&mut self, slot: Slot) -> bool {
+        self.requested_in.is_none() && self.considered_in.replace(slot) != Some(slot)
+    }
+
+    /// Makes a request due, unless the search is up to date.
+    pub(crate) fn hurry(&mut self, slot: Slot) {
+        if !self.is_current(slot) {
+            self.considered_in = None;
+        }
+    }
+
+    pub(crate) fn request(&mut self, slot: Slot, may_sample: bool, spec: &Spec) -> BlockSearch {
+        self.requested_in = Some(slot);
+
+        // Beacon nodes serve no committees from before the previous epoch.
+        let earliest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
+        match self.searched {
+            Some(Searched { since, head, .. }) => {
+                BlockSearch { since: since.max(earliest), after: Some(head), sample: None }
+            }
+            None => {
+                BlockSearch { since: earliest, after: None, sample: may_sample.then_some(SAMPLED_DUTIES) }
+            }
+        }
+    }
+
+    /// Forgets the progress, so that the next search looks back again.
+    pub(crate) fn stop(&mut self) {
+        self.searched = None;
+    }
+
+    /// Records the response to the request in flight.
+    ///
+    /// A beacon node that has fallen behind shows no attestations, and may still call itself synced. So its head must be recent. Slots for
+    /// which `is_own_slot` is true are expected to be empty, since this cluster is not proposing.
+    pub(crate) fn finish(
+        &mut self,
+        result: Option<&SearchResult>,
+        is_own_slot: impl Fn(Slot) -> bool,
+        spec: &Spec,
+    ) {
+        let Some((requested_in, result)) = self.requested_in.take().zip(result) else { return };
+
+        let after_head = result.head_slot.0.saturating_add(1);
+        let last_epoch = after_head.max(requested_in.0.saturating_sub(spec.slots_per_epoch))..requested_in.0;
+        let missing_blocks = last_epoch.filter(|slot| !is_own_slot(Slot(*slot))).count() as u64;
+
+        let previous_slot = Slot(requested_in.0.saturating_sub(1));
+        let was_current_in = self.searched.and_then(|searched| searched.current_in);
+        self.searched = Some(Searched {
+            since: result.since,
+            head: result.head,
+            until: if missing_blocks == 0 { result.head_slot.max(previous_slot) } else { result.head_slot },
+            current_in: if missing_blocks <= LAG_SLOTS { Some(requested_in) } else { was_current_in },
+        });
+    }
+
+    /// Whether all but the latest blocks have been searched.
+    pub(crate) fn is_current(&self, slot: Slot) -> bool {
+        let current_in = self.searched.and_then(|searched| searched.current_in);
+        current_in.is_some_and(|current_in| slot.0 <= current_in.0.saturating_add(LAG_SLOTS))
+    }
+
+    /// Whether every attestation duty of the epoch has been searched for, up to the first block of the next epoch.
+    pub(crate) fn covers(&self, epoch: Epoch, spec: &Spec) -> bool {
+        let (first, end) = (spec.first_slot(epoch), spec.first_slot(Epoch(epoch.0.saturating_add(1))));
+        self.searched.is_some_and(|searched| searched.since <= first && searched.until >= end)
+    }
+}

@@ -1,0 +1,124 @@
+//! The gap check: a node that has not attested for two epochs makes sure that nobody else has taken over.
+
+use duty::{EngineEvent, GapWait, IncludedAttestation, Input, Output, Reason, SearchResult};
+use eth::{Epoch, Root, Slot};
+use sim::world::attesting;
+use sim::world::chain::validator_index;
+
+use crate::doppelganger::attests;
+use crate::node::{Node, Outputs, settings};
+
+/// A node that has started in slot 80, which begins epoch 10. Returns the outputs of learning its duties too.
+pub(crate) fn returning(last_attested: Option<u64>) -> (Node, Outputs) {
+    let mut node =
+        Node::started(&settings(), (80, 6_000), |config| config.rules = duty::ConsensusRules::FAST);
+    node.engine = node.engine.checking_gaps(last_attested.map(Epoch));
+    let outputs = node.resolve(10);
+    (node, outputs)
+}
+
+fn searches(outputs: &Outputs) -> bool {
+    outputs.0.iter().any(|output| matches!(output, Output::SearchBlocks(_)))
+}
+
+/// A search up to this head, which finds an attestation for the slot `attested`.
+pub(crate) fn searched(node: &Node, head: u64, attested: Option<u64>) -> Input {
+    let included = |slot| IncludedAttestation {
+        included_in: Slot(slot + 1),
+        data: node.chain.attestation_data(Slot(slot), &Default::default()),
+        validators: vec![validator_index(0)],
+    };
+    let attestations = attested.map(included).into_iter().collect();
+    Input::BlocksSearched(Some(SearchResult {
+        since: Slot(72),
+        head: Root::ZERO,
+        head_slot: Slot(head),
+        attestations,
+    }))
+}
+
+/// Goes to the slot, and responds to the search in flight and to the next one.
+fn follow(node: &mut Node, slot: u64, response: impl Fn(&Node) -> Input) {
+    node.at(slot, 0);
+    node.resolve(slot / 8);
+    for _ in 0..2 {
+        node.step(response(node));
+    }
+}
+
+pub(crate) fn is_permitted(node: &mut Node, slot: u64) -> bool {
+    node.at(slot, 4_000);
+    !node.decided(attesting(slot), &node.vote(slot, 0)).permits().is_empty()
+}
+
+#[test]
+fn only_a_node_without_an_attestation_in_the_last_two_epochs_searches_and_waits() {
+    for (last_attested, has_gap) in [(Some(10), false), (Some(8), false), (Some(7), true), (None, true)] {
+        let (mut node, outputs) = returning(last_attested);
+        assert_eq!(
+            (searches(&outputs), is_permitted(&mut node, 82)),
+            (has_gap, !has_gap),
+            "{last_attested:?}"
+        );
+    }
+}
+
+#[test]
+fn a_gap_also_begins_while_the_node_runs() {
+    let (mut node, _) = returning(Some(8));
+    node.resolve(11);
+    assert!(!searches(&node.at(87, 0)) && searches(&node.at(88, 0)));
+    assert!(!is_permitted(&mut node, 88));
+    assert_eq!(node.step(searched(&node, 87, None)).permits().len(), 1);
+}
+
+#[test]
+fn an_attestation_on_chain_is_followed_by_two_quiet_epochs_and_is_reported_once_it_costs_a_duty() {
+    let (mut node, _) = returning(None);
+    node.step(searched(&node, 80, Some(75)));
+    assert!(!is_permitted(&mut node, 82) && node.engine.withholds().is_none());
+
+    let wait = GapWait::Attested { epoch: Epoch(9), until: Epoch(12) };
+    assert!(node.at(83, 0).has(&EngineEvent::GapWait(Some(wait))));
+    assert_eq!(node.engine.withholds(), Some(Reason::AttestedElsewhere));
+
+    follow(&mut node, 95, |node| searched(node, 95, None));
+    assert!(!is_permitted(&mut node, 95));
+    assert!(node.at(96, 0).permits().is_empty(), "the other signer could still sign for that epoch");
+    follow(&mut node, 96, |node| searched(node, 96, None));
+    assert!(is_permitted(&mut node, 96) && node.engine.withholds().is_none());
+}
+
+#[test]
+fn more_peers_than_may_lie_end_the_wait_but_only_with_the_shares_of_this_lock() {
+    let (mut node, _) = returning(None);
+    node.step(searched(&node, 80, Some(75)));
+    assert!(!is_permitted(&mut node, 82));
+
+    assert!(attests(&mut node, 1, 82, true).permits().is_empty());
+    assert!(attests(&mut node, 2, 82, false).permits().is_empty());
+    assert_eq!(attests(&mut node, 3, 82, true).permits().len(), 1);
+    assert!(!searches(&node.at(83, 0)));
+}
+
+#[test]
+fn a_beacon_node_that_serves_no_blocks_or_only_old_ones_delays_signing_by_two_epochs() {
+    let responses: [fn(&Node) -> Input; 2] =
+        [|_| Input::BlocksSearched(None), |node| searched(node, 70, None)];
+    for response in responses {
+        let (mut node, _) = returning(None);
+        for (slot, is_due) in [(82, false), (95, false), (96, true)] {
+            follow(&mut node, slot, response);
+            assert_eq!(is_permitted(&mut node, slot), is_due, "{slot}");
+        }
+    }
+}
+
+#[test]
+fn the_wait_for_the_search_does_not_run_out_during_an_outage() {
+    let (mut node, _) = returning(None);
+    for slot in [82, 130] {
+        follow(&mut node, slot, |_| Input::BlocksSearched(None));
+        assert!(!is_permitted(&mut node, slot), "{slot}");
+    }
+}
