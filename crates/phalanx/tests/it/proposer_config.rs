@@ -19,7 +19,8 @@ fn a_node_writes_the_named_file_and_reports_an_edit_without_undoing_it() {
     let mut content = json(&file);
     let lock = json(&place.path().join("cluster-lock.json"));
     let registration = &lock["distributed_validators"][0]["builder_registration"]["message"];
-    assert_eq!(content["default_config"]["fee_recipient"], registration["fee_recipient"]);
+    let written = content["default_config"]["fee_recipient"].as_str().expect("an address");
+    assert_eq!(written.to_lowercase(), registration["fee_recipient"]);
     assert!(!place.path().join("vc-config").exists());
 
     content["default_config"]["fee_recipient"] = OTHER_ADDRESS.into();

@@ -13,7 +13,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use cluster::builders::Builder;
-use cluster::{GroupKey, Lock, ShareKey};
+use cluster::{GroupKey, Lock, ShareKey, shown_address};
 use eth::{Address, SignedValidatorRegistration};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -167,17 +167,22 @@ fn has_valid_checksum(file: &[u8]) -> bool {
 
 #[derive(Serialize)]
 struct Document {
-    version: u32,
-    /// The per-validator settings that differ from `default_config`. Start scripts iterate over this map, so it is written even if it is
-    /// empty.
-    proposer_config: BTreeMap<ShareKey, Entry>,
+    version: &'static str,
+    /// The fee recipients that differ from `default_config`. Start scripts iterate over this map, so it is written even if it is empty.
+    proposer_config: BTreeMap<ShareKey, Exception>,
     default_config: Entry,
+}
+
+/// Charon rejects the whole file if a validator has any other setting of its own.
+#[derive(Serialize)]
+struct Exception {
+    fee_recipient: String,
 }
 
 #[derive(Serialize)]
 struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
-    fee_recipient: Option<Address>,
+    fee_recipient: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     gas_limit: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -205,18 +210,16 @@ impl Settings {
         let gas_limit = most_common(self.validators.iter().map(|validator| validator.gas_limit));
 
         let exception = |validator: &ValidatorSettings| {
-            let entry = Entry {
-                fee_recipient: Some(validator.fee_recipient).filter(|own| Some(*own) != fee_recipient),
-                gas_limit: (Some(validator.gas_limit) != gas_limit).then(|| validator.gas_limit.to_string()),
-                builder: None,
-            };
-            (entry.fee_recipient.is_some() || entry.gas_limit.is_some()).then_some((validator.share, entry))
+            let differs = Some(validator.fee_recipient) != fee_recipient;
+            differs.then(|| {
+                (validator.share, Exception { fee_recipient: shown_address(validator.fee_recipient) })
+            })
         };
         let document = Document {
-            version: 1,
+            version: "v1.0.0",
             proposer_config: self.validators.iter().filter_map(exception).collect(),
             default_config: Entry {
-                fee_recipient,
+                fee_recipient: fee_recipient.map(shown_address),
                 gas_limit: gas_limit.map(|limit| limit.to_string()),
                 builder: self.builder_section(),
             },

@@ -45,6 +45,7 @@ fn the_stored_format_never_changes() {
     let sample = include_str!("sample.json");
     assert_eq!(String::from_utf8_lossy(&settings.to_json()), sample);
     assert!(has_valid_checksum(sample.as_bytes()));
+    assert!(has_valid_checksum(include_bytes!("sample-0.8.0.json")), "so it is rewritten after an upgrade");
 }
 
 #[test]

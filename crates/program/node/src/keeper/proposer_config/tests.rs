@@ -166,5 +166,5 @@ fn a_failed_write_is_retried_and_reported_only_if_a_client_expects_the_file() {
 
     fs::remove_file(&directory).expect("removed");
     writer.update(CLIENT);
-    assert_eq!(node.file()["version"], 1);
+    assert_eq!(node.file()["version"], "v1.0.0");
 }
