@@ -98,7 +98,11 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         1,
         &[F_GETFD, F_SETFD, F_GETFL, F_SETFL, F_DUPFD_CLOEXEC, F_GETLK, F_SETLK, F_SETLKW],
     );
-    allow_values(SYS_ioctl, 1, &[FIONBIO, FIONREAD, FIOCLEX, TCGETS].map(|request| request as c_int));
+    allow_values(
+        SYS_ioctl,
+        1,
+        &[FIONBIO, FIONREAD, FIOCLEX, TCGETS, TCGETS2].map(|request| request as c_int),
+    );
     allow_values(SYS_ioctl, 1, &[SIOCGIFNAME, SIOCGIFINDEX, SIOCGIFFLAGS].map(|request| request as c_int));
     allow_values(SYS_prctl, 0, &[PR_SET_NAME, PR_GET_NAME]);
     rows
