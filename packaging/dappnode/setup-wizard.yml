@@ -1,3 +1,4 @@
+# DAppNode writes each field into a Compose file unescaped, where a dollar sign starts a variable. So every text field needs a pattern.
 version: "2"
 fields:
   - id: beaconNode
@@ -19,6 +20,8 @@ fields:
       type: environment
       name: PHALANX_NICKNAME
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: publicAddress
     title: Public address
@@ -29,6 +32,8 @@ fields:
       type: environment
       name: PHALANX_P2P_EXTERNAL_HOSTNAME
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: relay
     title: P2P relay
@@ -38,6 +43,8 @@ fields:
       type: environment
       name: PHALANX_P2P_RELAYS
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: invitation
     title: "Join a cluster: invitation"
@@ -100,6 +107,8 @@ fields:
       type: environment
       name: PHALANX_ACCEPT_TERMS
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: notify
     title: Alerts
@@ -109,6 +118,8 @@ fields:
       name: PHALANX_NOTIFY
       service: node
     secret: true
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: suggestionAnswer
     title: Approve or decline a change
@@ -120,6 +131,8 @@ fields:
       type: environment
       name: SUGGESTION_ANSWER
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: command
     title: Command
@@ -130,6 +143,8 @@ fields:
       type: environment
       name: COMMAND
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false
   - id: backupName
     title: Backup name
@@ -140,6 +155,8 @@ fields:
       type: environment
       name: BACKUP_NAME
       service: node
+    pattern: "^[A-Za-z0-9_-]*$"
+    patternErrorMessage: Use only letters, digits, - and _.
     required: false
   - id: backupPassphrase
     title: Backup passphrase
@@ -149,6 +166,8 @@ fields:
       name: BACKUP_PASSPHRASE
       service: node
     secret: true
+    pattern: "^([^$ ]([^$]*[^$ ])?)?$"
+    patternErrorMessage: Use a passphrase without a dollar sign, and without a space at either end. DAppNode would change it.
     required: false
   - id: extraOptions
     title: Extra flags
@@ -158,4 +177,6 @@ fields:
       type: environment
       name: EXTRA_OPTS
       service: node
+    pattern: "^[^$]*$"
+    patternErrorMessage: DAppNode would cut this text at the dollar sign. In a URL, write it as %24.
     required: false

@@ -93,6 +93,23 @@ fn flags_and_variables_exist() {
 }
 
 #[test]
+fn no_dappnode_field_accepts_a_dollar_sign() {
+    let wizard = file("packaging/dappnode/setup-wizard.yml");
+    let is_text = |field: &&str| field.contains("type: environment") && !field.contains("enum:");
+    for field in wizard.split("- id: ").filter(is_text) {
+        let pattern = field.lines().find_map(|line| line.trim().strip_prefix("pattern: ")).expect(field);
+        let matches = |text: &str| {
+            let script = r#"printf '%s\n' "$2" | grep -Eq -- "$1""#;
+            let status = std::process::Command::new("sh")
+                .args(["-c", script, "sh", pattern.trim_matches('"'), text])
+                .status();
+            status.expect("grep runs").success()
+        };
+        assert!(matches("") && !["Gk7$wq2", "$1", "1$", "a$$b"].into_iter().any(matches), "{field}");
+    }
+}
+
+#[test]
 fn the_service_allows_no_core_dump_and_enough_open_files() {
     let service = file("packaging/debian/phalanx.service");
     for setting in ["LimitCORE=0", "LimitNOFILE=65536"] {
