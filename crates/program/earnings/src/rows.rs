@@ -6,27 +6,11 @@
 use std::io::{BufRead, Read, Write};
 use std::path::Path;
 
-use rusqlite::params_from_iter;
 use rusqlite::types::Value;
+use rusqlite::{Connection, params_from_iter};
 use serde::{Deserialize, Serialize};
 
 use super::file::{FileError, connect, create_tables};
-
-const TABLES: [&str; 13] = [
-    "chain",
-    "validators",
-    "operators",
-    "reasons",
-    "days",
-    "signatures",
-    "epochs",
-    "open_epochs",
-    "proposals",
-    "losses",
-    "fees",
-    "block_steps",
-    "attestations",
-];
 
 /// The maximum length of one exported database row, in bytes. The row for an epoch that is not finalized yet lists each validator's
 /// earnings, and takes a few megabytes for 100,000 validators.
@@ -75,9 +59,9 @@ impl From<Cell> for Value {
 /// The file cannot be read, or the output cannot be written.
 pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError> {
     let file = connect(path)?;
-    for table in TABLES {
-        // The histories of earlier releases lack these tables.
-        if matches!(table, "fees" | "block_steps" | "attestations") && !file.table_exists(None, table)? {
+    for table in &tables()? {
+        // The histories of earlier releases lack some tables.
+        if !file.table_exists(None, table.as_str())? {
             continue;
         }
         let mut query = file.prepare(&format!("SELECT * FROM {table}"))?;
@@ -128,6 +112,7 @@ fn fill(draft: &Path, rows: impl BufRead) -> Result<(), FileError> {
     let mut file = connect(draft)?;
     let transaction = file.transaction()?;
     create_tables(&transaction)?;
+    let tables = tables()?;
     let mut rows = rows.take(ALL_BYTES);
     let mut line = String::new();
     loop {
@@ -135,11 +120,20 @@ fn fill(draft: &Path, rows: impl BufRead) -> Result<(), FileError> {
         rows.by_ref().take(LINE_BYTES).read_line(&mut line)?;
         let row: Option<(String, Vec<Cell>)> = serde_json::from_str(&line).map_err(|_| FileError::Damaged)?;
         let Some((table, cells)) = row else { return Ok(transaction.commit()?) };
-        let table = TABLES.into_iter().find(|known| *known == table).ok_or(FileError::Damaged)?;
+        let table = tables.iter().find(|known| **known == table).ok_or(FileError::Damaged)?;
         let places = vec!["?"; cells.len()].join(", ");
         let values = cells.into_iter().map(Value::from);
         transaction.execute(&format!("INSERT INTO {table} VALUES ({places})"), params_from_iter(values))?;
     }
+}
+
+/// Lists the tables of this release's schema. The names never come from the file, which may be crafted.
+fn tables() -> rusqlite::Result<Vec<String>> {
+    let empty = Connection::open_in_memory()?;
+    create_tables(&empty)?;
+
+    let mut query = empty.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'")?;
+    query.query_map([], |row| row.get(0))?.collect()
 }
 
 fn journal_of(path: &Path) -> std::path::PathBuf {

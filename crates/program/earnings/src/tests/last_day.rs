@@ -26,6 +26,12 @@ fn the_last_day_has_each_epochs_inclusion_and_marks_gaps() {
     file.take_back(Epoch(4)).expect("taken back");
     assert_eq!(last_day(6).attestations, [Some([3, 3, 0]), None, None]);
 
+    // A node rebuilds the file when it leaves its sandbox for a key ceremony.
+    let mut rows = Vec::new();
+    crate::export_rows(file.path(), &mut rows).expect("exported");
+    crate::import_rows(file.path(), &rows[..], || Ok(())).expect("imported");
+    assert_eq!(last_day(6).attestations, [Some([3, 3, 0]), None, None]);
+
     // Release 0.7.0 has no such table.
     rusqlite::Connection::open(file.path())
         .and_then(|it| it.execute("DROP TABLE inclusion", []))
