@@ -288,7 +288,21 @@ impl Keeper {
         let is_trial = false;
         let keystores = read_files(&self.config, &public_shares, is_trial)?;
         *self.awaiting_open.lock() = Some((lock, keystores));
+        self.restrict_files();
         Ok(())
+    }
+
+    fn restrict_files(&self) {
+        let signers = self.config.remote_signers.iter();
+        let signer_keys = signers.filter_map(|signer| Some(signer.client_certificate.as_ref()?.1.as_path()));
+        let changed = self.secret_files().restrict(&self.config.data, signer_keys);
+        if let Some(first) = changed.first() {
+            tracing::warn!(
+                topic = "app", path = %first.display(), count = changed.len(),
+                help = "if you don't trust this machine's other users, treat the keys as stolen",
+                "Removed other users' access to this node's files"
+            );
+        }
     }
 
     /// Opens the slashing protection database, and begins to decrypt the keystores. Returns the checks that the node must run before it

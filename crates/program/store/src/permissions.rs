@@ -1,9 +1,10 @@
-//! Finds world-readable secrets, which can result from a copy that did not preserve file modes.
+//! Finds and removes other users' access to a node's files, which can result from a copy that did not preserve file modes.
 //!
 //! Group access is treated as deliberate: Kubernetes grants it with `fsGroup`, and operators grant it to a validator client.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use custody::{KeystoreDirectory, Passphrase};
@@ -12,16 +13,21 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 use crate::{DataDirectory, names};
 
 const OTHERS_READ: u32 = 0o004;
+const OTHERS_WRITE: u32 = 0o002;
 const OTHERS_ENTER: u32 = 0o001;
+const OTHERS_ALL: u32 = 0o007;
+const STICKY: u32 = 0o1000;
 
 /// The files with a node's secrets.
 #[derive(Debug, Default)]
 pub struct SecretFiles {
-    /// The node's private key file and its passphrase file, if any. A warning about permissions lists each of these individually.
-    single: Vec<PathBuf>,
+    node_key: PathBuf,
+    passphrase: Option<PathBuf>,
     /// One path per key share: its password file, or the keystore itself if there is no password file. There may be thousands, so a warning
     /// about permissions names their directories instead.
     shares: Vec<PathBuf>,
+    /// The directory with the keystores, if the node signs with them itself. Otherwise a validator client may use them as another user.
+    own_keystores: Option<PathBuf>,
 }
 
 impl SecretFiles {
@@ -33,10 +39,11 @@ impl SecretFiles {
         keystores: Option<&Path>,
         passphrase: Option<&Passphrase>,
     ) -> SecretFiles {
-        let single = [Some(node_key), passphrase.and_then(Passphrase::file)];
         let mut files = SecretFiles {
-            single: single.into_iter().flatten().map(Path::to_owned).collect(),
+            node_key: node_key.to_owned(),
+            passphrase: passphrase.and_then(Passphrase::file).map(Path::to_owned),
             shares: Vec::new(),
+            own_keystores: keystores.map(Path::to_owned),
         };
 
         // Phalanx and Charon write readable keystores, and protect only their random passwords. A passphrase may be guessed.
@@ -50,12 +57,57 @@ impl SecretFiles {
 
     /// Returns the files and directories whose permissions need tightening. Empty if other users cannot read any secret.
     pub fn exposed(&self) -> Vec<String> {
-        let files = self.single.iter().filter_map(|file| exposed(file));
+        let files = self.passphrase.iter().chain([&self.node_key]).filter_map(|file| exposed(file));
         let directories = self.shares.iter().filter_map(|file| Some(exposed(file)?.parent()?.to_owned()));
 
         let paths: BTreeSet<PathBuf> = files.chain(directories).collect();
         paths.iter().map(|path| path.display().to_string()).collect()
     }
+
+    /// Removes other users' access to the secrets that the node signs with, and their write access to its other files. `signer_keys` are
+    /// the TLS keys for its remote signers. Returns the paths that were changed.
+    ///
+    /// Files that belong to another user or cannot be changed stay as they are, and [`exposed`](Self::exposed) still reports them.
+    pub fn restrict<'a>(
+        &self,
+        data: &DataDirectory,
+        signer_keys: impl Iterator<Item = &'a Path>,
+    ) -> Vec<PathBuf> {
+        let mut secrets = vec![self.node_key.clone()];
+        secrets.extend(signer_keys.map(Path::to_owned));
+        secrets
+            .extend([names::KEY_CACHE, names::RECOVERY, names::EXIT_FILES_KEY].map(|name| data.path(name)));
+        if self.own_keystores.is_some() {
+            secrets.extend(self.passphrase.iter().chain(&self.shares).cloned());
+            secrets
+                .extend([names::NEXT, names::PREVIOUS_LOCKS, names::NAMED_FILES].map(|name| data.path(name)));
+        }
+
+        let mut ledger_log = data.ledger().as_os_str().to_owned();
+        ledger_log.push(names::LEDGER_LOG_SUFFIX);
+        let mut state = vec![data.lock().to_owned(), data.ledger().to_owned(), ledger_log.into()];
+        state.extend([data.lock(), data.ledger()].map(|file| Path::new(".").join(file.with_file_name(""))));
+        // Teku and Lodestar write lock files beside their keystores.
+        let rows =
+            names::TABLE.iter().filter(|row| ![names::KEYSTORES, names::VC_CONFIG].contains(&row.name));
+        state.extend(rows.map(|row| data.path(row.name)).chain(self.own_keystores.clone()));
+
+        secrets.retain(|path| revoke(path, OTHERS_ALL));
+        state.retain(|path| revoke(path, OTHERS_WRITE));
+        [secrets, state].concat()
+    }
+}
+
+/// Clears these permission bits of a file or directory that this user owns. Returns whether any was set.
+fn revoke(path: &Path, bits: u32) -> bool {
+    let Ok(found) = path.metadata() else { return false };
+    // A sticky directory such as `/tmp` is shared on purpose, and nobody can replace another user's files in it.
+    let is_private = found.is_file() || (found.is_dir() && found.mode() & STICKY == 0);
+
+    is_private
+        && found.mode() & bits != 0
+        && found.uid() == rustix::process::geteuid().as_raw()
+        && fs::set_permissions(path, Permissions::from_mode(found.mode() & !bits)).is_ok()
 }
 
 /// The file's real path, if other users can reach and read it.
@@ -76,10 +128,48 @@ fn exposed(file: &Path) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, Permissions};
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn only_a_node_that_signs_itself_closes_its_keystores_and_group_access_stays() {
+        for (signs, home_mode, expected) in [
+            (true, 0o777, [0o775, 0o775, 0o660, 0o660, 0o664, 0o664]),
+            (false, 0o777, [0o775, 0o777, 0o666, 0o660, 0o664, 0o664]),
+            (true, 0o1777, [0o1777, 0o775, 0o660, 0o660, 0o664, 0o664]),
+        ] {
+            let home = tempfile::tempdir().expect("a directory");
+            let paths = [
+                "",
+                names::KEYSTORES,
+                "validator_keys/keystore-0.txt",
+                names::PRIVATE_KEY,
+                names::LEDGER,
+                names::CONFIGURATION,
+            ];
+            let paths = paths.map(|name| home.path().join(name));
+            fs::create_dir(&paths[1]).expect("created");
+            paths[2..].iter().for_each(|path| fs::write(path, "").expect("written"));
+            for (path, mode) in paths.iter().zip([home_mode, 0o777, 0o666, 0o666, 0o666, 0o666]) {
+                fs::set_permissions(path, Permissions::from_mode(mode)).expect("changed");
+            }
+
+            let files = SecretFiles {
+                node_key: paths[3].clone(),
+                passphrase: None,
+                shares: vec![paths[2].clone()],
+                own_keystores: signs.then(|| paths[1].clone()),
+            };
+            let restrict = || files.restrict(&DataDirectory::at(home.path()), std::iter::empty());
+            assert!(!restrict().is_empty());
+            assert_eq!(
+                paths.each_ref().map(|path| path.metadata().expect("it exists").mode() & 0o7777),
+                expected
+            );
+            assert!(restrict().is_empty(), "the next start changes nothing");
+        }
+    }
 
     #[test]
     fn a_secret_is_exposed_only_if_others_can_enter_every_directory_above_its_real_path() {
@@ -91,7 +181,11 @@ mod tests {
         fs::write(&secret, "").expect("written");
         symlink(&secret, &link).expect("linked");
 
-        let files = SecretFiles { single: vec![link], shares: vec![secret.clone(), home.join("deleted")] };
+        let files = SecretFiles {
+            node_key: link,
+            shares: vec![secret.clone(), home.join("deleted")],
+            ..SecretFiles::default()
+        };
         let exposed_with = |modes: [u32; 3]| {
             for (path, mode) in [&home, &keys, &secret].into_iter().zip(modes) {
                 fs::set_permissions(path, Permissions::from_mode(mode)).expect("changed");
