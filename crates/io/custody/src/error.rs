@@ -145,6 +145,11 @@ pub enum Error {
         /// The path of the keystore file that Lighthouse lists as disabled.
         path: PathBuf,
     },
+    /// A path is Prysm's wallet, which is not in the EIP-2335 format.
+    PrysmWallet {
+        /// The wallet's directory or file.
+        path: PathBuf,
+    },
     /// A directory has no keystores.
     NoKeystores {
         /// The directory in which no keystores were found.
@@ -357,6 +362,12 @@ impl Explain for Error {
                 Explanation::new(format!("cannot determine which keys {} disables: {why}", path.display()))
                     .help("Fix the file. No key in its directory will be used until then")
                     .about_file(path)
+            }
+            Error::PrysmWallet { path } => {
+                Explanation::new(format!("{} is Prysm's own wallet, not a directory of keystores", path.display())).help(
+                    "Export the keys with Prysm's `validator accounts backup --wallet-dir WALLET --backup-dir .`, and unzip backup.zip \
+                     into a new directory",
+                )
             }
             Error::Disabled { path } => Explanation::new(format!(
                 "{} is disabled in validator_definitions.yml, so its key may be in use elsewhere",

@@ -9,6 +9,7 @@ use cluster::GroupKey;
 use error_help::Explanation;
 use serde::Deserialize;
 use slashing::{Conflict, Interchange};
+use store::client_stores::ClientStore;
 use store::formats::Format;
 use store::ledger_setup;
 
@@ -16,6 +17,25 @@ use crate::terminal;
 
 /// Reads the given files and merges them into one signing history.
 pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
+    read_files(named).map_err(|error| {
+        let is_unusable = |path: &PathBuf| read_files(std::slice::from_ref(path)).is_err();
+        let mut stores =
+            named.iter().filter(|path| path.exists()).filter_map(|path| Some((path, ClientStore::at(path)?)));
+        let Some((path, store)) = stores.find(|(path, _)| is_unusable(path)) else { return error };
+
+        let ClientStore { client, export, .. } = store;
+        Explanation::new(format!(
+            "{} holds {client}'s own slashing protection data, not an EIP-3076 file",
+            path.display()
+        ))
+        .help(format!(
+            "Stop {client}, and export the data with its usual network and data directory flags: `{export}`"
+        ))
+        .into()
+    })
+}
+
+fn read_files(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     let parse = |json: &[u8]| {
         Interchange::parse(json).map_err(|error| match error {
             slashing::Error::Malformed(why) => why,

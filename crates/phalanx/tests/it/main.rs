@@ -15,6 +15,7 @@ mod ceremony_kills;
 mod chain_constants;
 mod changes;
 mod check;
+mod client_stores;
 mod cluster_files;
 mod combine;
 mod create_cluster;

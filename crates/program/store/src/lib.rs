@@ -32,6 +32,7 @@ pub mod builder_requests;
 pub mod builders;
 pub mod chain_file;
 pub mod changes;
+pub mod client_stores;
 pub mod clock;
 pub mod cluster_files;
 pub mod damage;

@@ -44,6 +44,9 @@ const NOT_SIGNING_KEYSTORES: [&str; 2] = ["withdrawal-keystore.json", "remote_ke
 const DIRECTORIES: [&str; 7] =
     ["validators", "validator", "validator_keys", "keystores", "keys", "key-manager", "local"];
 
+/// The one file in which Prysm keeps all keys, as seen from its wallet directory.
+const PRYSM_WALLET: &str = "direct/accounts/all-accounts.keystore.json";
+
 /// A keystore with its path and the location of its password.
 #[derive(Debug)]
 pub(super) struct FoundKeystore {
@@ -54,6 +57,21 @@ pub(super) struct FoundKeystore {
 
 /// Finds a directory's keystores, sorted by the numbers in their names. Also returns an error for each unusable keystore file.
 pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
+    let found = find_keystores(directory);
+    if found.as_ref().is_ok_and(|(keystores, _)| !keystores.is_empty()) || !is_prysm_wallet(directory) {
+        return found;
+    }
+    Ok((Vec::new(), vec![Error::PrysmWallet { path: directory.to_owned() }]))
+}
+
+/// Whether `path` is the wallet's directory, its file, or a directory in between.
+fn is_prysm_wallet(path: &Path) -> bool {
+    let parts: Vec<&str> = PRYSM_WALLET.split('/').collect();
+    let contains_file = (0..parts.len()).any(|first| path.join(parts[first..].join("/")).is_file());
+    contains_file || (path.is_file() && parts.last() == Some(&name(path)))
+}
+
+fn find_keystores(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>), Error> {
     // The subdirectory `CONVERTED` exists if a re-encryption of the keystores is unfinished. In that case, only the subdirectory is sure to
     // hold all keystores.
     let converted = directory.join(CONVERTED);
