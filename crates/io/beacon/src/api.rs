@@ -209,15 +209,42 @@ pub struct HeadEvent {
     pub epoch_transition: bool,
     /// The root of the block that determines the attester duties of the head's epoch. If the head is in epoch 10, this is the last block
     /// before epoch 9. The duties stay valid as long as this root does not change.
-    #[serde(default, deserialize_with = "eth::optional::or_default", alias = "current_epoch_dependent_root")]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub previous_duty_dependent_root: Root,
     /// Attester duties of the next epoch, and proposer duties of the head's epoch, are valid as long as this root does
     /// not change.
-    #[serde(default, deserialize_with = "eth::optional::or_default", alias = "next_epoch_dependent_root")]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub current_duty_dependent_root: Root,
     /// Whether the head's execution payload has not been verified yet.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub execution_optimistic: bool,
+}
+
+#[derive(Deserialize)]
+struct HeadEventV2 {
+    slot: Slot,
+    block: Root,
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
+    epoch_transition: bool,
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
+    current_epoch_dependent_root: Root,
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
+    next_epoch_dependent_root: Root,
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
+    execution_optimistic: bool,
+}
+
+impl From<HeadEventV2> for HeadEvent {
+    fn from(event: HeadEventV2) -> HeadEvent {
+        HeadEvent {
+            slot: event.slot,
+            block: event.block,
+            epoch_transition: event.epoch_transition,
+            previous_duty_dependent_root: event.current_epoch_dependent_root,
+            current_duty_dependent_root: event.next_epoch_dependent_root,
+            execution_optimistic: event.execution_optimistic,
+        }
+    }
 }
 
 impl HeadEvent {
@@ -230,7 +257,7 @@ impl HeadEvent {
     /// The data does not match the Beacon API's definition.
     pub fn read(topic: &str, data: &str) -> Result<HeadEvent, serde_json::Error> {
         if topic == "head_v2" {
-            return serde_json::from_str::<Data<HeadEvent>>(data).map(|event| event.data);
+            return serde_json::from_str::<Data<HeadEventV2>>(data).map(|event| event.data.into());
         }
         serde_json::from_str(data)
     }

@@ -23,6 +23,7 @@ mod duties;
 mod encoding;
 mod events;
 mod exits;
+mod hosts;
 mod listen;
 mod liveness;
 mod metrics;
@@ -53,6 +54,7 @@ use node::PolledResponses;
 
 pub use api_error::ApiError;
 pub use backend::{Backend, ClientSettings, ProposalRequest};
+pub use hosts::{ForeignHost, HostCheck};
 pub use listen::{is_serving_connection, serve};
 pub use shares::Shares;
 pub use tls::{Tls, TlsError, TlsFiles};
@@ -116,6 +118,9 @@ pub struct ServerConfig {
     pub version: String,
     /// The TLS settings, or `None` to serve plain HTTP.
     pub tls: Option<Tls>,
+    /// Which requests must name a local host while the node signs for all its validators itself. Otherwise only a browser's must, so that
+    /// no duty depends on the check.
+    pub host_check: HostCheck,
     /// The timeout for a TLS handshake. The connection already counts towards [`ServerConfig::connections_max`] during it.
     pub handshake_timeout: Duration,
     /// The overall timeout for a request, whatever the backend does. It is longer than any duty's deadline.
@@ -143,6 +148,7 @@ impl Default for ServerConfig {
         ServerConfig {
             version: format!("phalanx/{}/{arch}-{os} (charon-compatible)", env!("CARGO_PKG_VERSION")),
             tls: None,
+            host_check: HostCheck::Browsers,
             handshake_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(24),
             body_timeout: Duration::from_secs(10),

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use url::Url;
 
 /// The maximum number of host names that a resolver caches. This also limits its threads, because each name has at most one running lookup.
-const MAX_NAMES: usize = 128;
+pub(crate) const MAX_NAMES: usize = 128;
 
 /// Timeout for a name's first lookup. Each dead name server in `resolv.conf` adds 5 s.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -41,6 +41,7 @@ struct Host {
     /// The outcome of the last completed DNS lookup: whether it was slow, and whether it failed. `None` until the first lookup completes.
     health: Option<Health>,
     running: Option<Lookup>,
+    looked_up_at: Option<Instant>,
     used_at: Instant,
 }
 
@@ -90,6 +91,21 @@ impl Resolver {
         }
     }
 
+    /// Returns the name's last good addresses at once. Starts a lookup in the background if the last one is older than `max_age`.
+    pub(crate) fn latest(&self, name: &str, max_age: Duration) -> Option<Vec<SocketAddr>> {
+        let mut hosts = self.hosts.lock();
+        let host = entry(&mut hosts, name).ok()?;
+        if host.running.is_none() && host.looked_up_at.is_none_or(|at| at.elapsed() >= max_age) {
+            host.running = self.start(name).ok();
+        }
+        host.last_good.clone()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn answering(look_up: impl Fn(&str) -> Outcome + Send + Sync + 'static) -> Resolver {
+        Resolver { look_up: Arc::new(look_up), ..Resolver::new(Duration::from_secs(3_600)) }
+    }
+
     /// Waits until the name's first lookup has ended, if it is not over yet.
     async fn await_first_lookup(&self, name: &str) {
         let has_ended = self.hosts.lock().get(name).is_some_and(|host| host.health.is_some());
@@ -118,6 +134,7 @@ impl Resolver {
         let health = Health { is_slow: took >= self.wait, has_failed: outcome.is_err() };
         let has_changed = host.health.replace(health) != Some(health);
         host.running = None;
+        host.looked_up_at = Some(Instant::now());
         if let Ok(addresses) = outcome {
             host.last_good = Some(addresses.clone());
         }
@@ -171,6 +188,7 @@ fn entry<'a>(hosts: &'a mut BTreeMap<String, Host>, name: &str) -> io::Result<&'
         last_good: None,
         health: None,
         running: None,
+        looked_up_at: None,
         used_at,
     });
     host.used_at = used_at;

@@ -1,7 +1,7 @@
 //! Code shared by all of the node's HTTP connections: certificate verification, client configuration and error descriptions.
 //!
 //! [`web`] sends one-off requests with size and time limits, and [`execution`] builds JSON-RPC calls on them. [`retries`] retries requests,
-//! and [`dns`] resolves host names.
+//! and [`dns`] resolves host names. A client that outlives one request belongs in a [`Pool`].
 //!
 //! **Never here:** server URLs or the meaning of a response. Those belong to the crates that talk to beacon nodes, signers and relays.
 
@@ -11,6 +11,7 @@
 mod certificates;
 pub mod dns;
 pub mod execution;
+mod pool;
 pub mod proxy;
 pub mod retries;
 mod retry_after;
@@ -27,6 +28,7 @@ pub use certificates::{
     CERTIFICATE_HELP, certificate_rejection, client_tls, client_tls_trusting, client_verifier,
     config_trusting, config_trusting_system, is_marked_as_authority, tls_error,
 };
+pub use pool::Pool;
 pub use retry_after::retry_after;
 pub use system_roots::{certificate_bundles, keep_system_certificates, system_certificates};
 

@@ -1,10 +1,10 @@
 //! The configuration of a running node.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use beacon::server::TlsFiles;
+use beacon::server::{HostCheck, TlsFiles};
 use duty::beacon_nodes::{BeaconRules, Clients, Role};
 use net::{PeerAddress, RelaySource};
 use signer::RemoteSignerConfig;
@@ -12,6 +12,9 @@ use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
 use telemetry::logging::Counters;
 use url::Url;
+
+const DEFAULT_MONITORING_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 3620);
+const DEFAULT_VALIDATOR_API_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 3600);
 
 /// The operator's configuration of a node. Error messages refer to the corresponding command-line flags.
 ///
@@ -191,6 +194,21 @@ impl Config {
         self.validator_api_address.is_some()
             && self.validator_keys_dir.is_none()
             && self.remote_signers.is_empty()
+    }
+
+    pub(crate) fn monitoring_host_check(&self) -> HostCheck {
+        self.host_check(self.monitoring_address, DEFAULT_MONITORING_ADDRESS)
+    }
+
+    pub(crate) fn validator_api_host_check(&self) -> HostCheck {
+        let check = |address| self.host_check(address, DEFAULT_VALIDATOR_API_ADDRESS);
+        self.validator_api_address.map(check).unwrap_or_default()
+    }
+
+    /// An operator who has chosen an address may reach it by any name. A fleet chooses its nodes' ports itself.
+    fn host_check(&self, address: SocketAddr, default: SocketAddr) -> HostCheck {
+        let is_default = address == default || (self.fleet_cluster.is_some() && address.ip() == default.ip());
+        if is_default { HostCheck::AllClients } else { HostCheck::Browsers }
     }
 
     /// Returns all beacon node URLs: the main ones, then the fallbacks, then the spares. Spares are rate-limited, and used only when no

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use axum::routing::get;
 use axum::{Json, Router};
-use beacon::server::{ServerConfig, serve};
+use beacon::server::{HostCheck, ServerConfig, serve};
 use cluster::{Enr, NodeKey};
 use diagnosis::Readiness;
 use futures::future::BoxFuture;
@@ -89,6 +89,7 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
             registry,
             Readiness::Ready,
             files.monitoring_connections(),
+            HostCheck::Browsers,
             shutdown.clone(),
         )
     });

@@ -279,6 +279,7 @@ impl Setup {
             settings::startup_registry(&membership, config, readiness),
             readiness,
             OpenFiles::of_process().monitoring_connections(),
+            config.monitoring_host_check(),
             shutdown.clone(),
         );
         let alerts =

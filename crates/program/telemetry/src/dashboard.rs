@@ -8,7 +8,6 @@ mod earnings;
 mod validators;
 
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use beacon::server::HostCheck;
 use diagnosis::banner::Banner;
 use diagnosis::{NodeStatus, diagnose};
 use serde::{Deserialize, Serialize};
@@ -162,12 +162,15 @@ async fn events(State(monitor): State<Monitor>) -> Response {
     Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 
-/// Rejects cross-origin requests and unknown host names, which could be a DNS rebinding attack. Adds security headers to all other
-/// responses.
+/// Rejects cross-origin requests, and public host names on any address. Adds security headers to all other responses.
 async fn guard(request: Request, next: Next) -> Response {
-    if let Err(why) = allow(request.headers()) {
-        return (StatusCode::FORBIDDEN, why).into_response();
+    if let Err(error) = HostCheck::AllClients.check(&request) {
+        return (StatusCode::FORBIDDEN, error.to_string()).into_response();
     }
+    if is_cross_origin(request.headers()) {
+        return (StatusCode::FORBIDDEN, "cross-origin requests are not allowed").into_response();
+    }
+
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     for (name, value) in [
@@ -181,31 +184,11 @@ async fn guard(request: Request, next: Next) -> Response {
     response
 }
 
-fn allow(headers: &HeaderMap) -> Result<(), &'static str> {
+fn is_cross_origin(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let host = text(header::HOST).unwrap_or_default();
-    if !is_known_host(host) {
-        return Err("open this page using the machine's IP address or localhost");
-    }
-    let is_own = |origin: &str| origin.split_once("://").is_some_and(|(_, origin)| origin == host);
-    match text(header::ORIGIN) {
-        Some(origin) if !is_own(origin) => Err("cross-origin requests are not allowed"),
-        _ => Ok(()),
-    }
-}
-
-/// Whether `host` is an IP address, localhost, or this machine's name, with or without a port.
-fn is_known_host(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => rest.split(']').next().unwrap_or_default(),
-        None => host.rsplit_once(':').map_or(host, |(name, _)| name),
-    };
-    // This runs on a thread that duties need too, so it opens no file.
-    let system = rustix::system::uname();
-    let own = system.nodename().to_string_lossy();
-    name.parse::<IpAddr>().is_ok()
-        || name.eq_ignore_ascii_case("localhost")
-        || (!own.trim().is_empty() && name.eq_ignore_ascii_case(own.trim()))
+    let host = text(header::HOST);
+    text(header::ORIGIN)
+        .is_some_and(|origin| origin.split_once("://").is_none_or(|(_, origin)| Some(origin) != host))
 }
 
 #[cfg(test)]
@@ -213,21 +196,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machines_names_and_the_page_itself_are_allowed() {
-        let requested = |host: &str, origin: Option<&str>| {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::HOST, host.parse().expect("a header"));
-            if let Some(origin) = origin {
-                headers.insert(header::ORIGIN, origin.parse().expect("a header"));
-            }
-            allow(&headers).is_ok()
-        };
-        for host in ["127.0.0.1:3620", "192.0.2.7", "[::1]:3620", "localhost:3620", "LOCALHOST"] {
-            assert!(requested(host, None), "{host}");
+    fn only_the_page_itself_is_an_allowed_origin() {
+        for (origin, expected) in
+            [("http://127.0.0.1:3620", false), ("http://example.org", true), ("null", true)]
+        {
+            let headers = [(header::HOST, "127.0.0.1:3620"), (header::ORIGIN, origin)];
+            let headers =
+                headers.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect();
+            assert_eq!(is_cross_origin(&headers), expected, "{origin}");
         }
-        assert!(requested("127.0.0.1:3620", Some("http://127.0.0.1:3620")));
-        assert!(!requested("127.0.0.1:3620", Some("http://example.org")));
-        assert!(!requested("127.0.0.1:3620", Some("null")));
-        assert!(!requested("rebound.example.org:3620", None));
     }
 }

@@ -6,10 +6,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::map_request;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::Client;
-use beacon::server::ServerConfig;
+use beacon::server::{HostCheck, ServerConfig};
 use diagnosis::explanation::readiness_text;
 use diagnosis::status::Finding;
 use diagnosis::status::Verdict;
@@ -50,6 +51,7 @@ impl Endpoint {
         registry: Registry,
         readiness: Readiness,
         connections_max: usize,
+        host_check: HostCheck,
         shutdown: CancellationToken,
     ) -> Endpoint {
         let registry = Arc::new(registry);
@@ -61,7 +63,13 @@ impl Endpoint {
         let pages = Arc::new(Mutex::new(first));
         let current = Arc::clone(&pages);
         let forward = move |request: Request| current.lock().clone().oneshot(request);
-        let router = Router::new().fallback_service(tower::service_fn(forward));
+        let admit = move |request: Request| async move {
+            host_check
+                .check(&request)
+                .map(|()| request)
+                .map_err(|error| (StatusCode::FORBIDDEN, error.to_string()))
+        };
+        let router = Router::new().fallback_service(tower::service_fn(forward)).layer(map_request(admit));
         let limits = ServerConfig {
             connections_max,
             bodies_max: 1 << 20,
@@ -230,8 +238,14 @@ mod tests {
     async fn the_endpoint_is_alive_from_the_start_and_shows_the_node_once_it_runs() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let (address, shutdown) = (listener.local_addr().expect("it is bound"), CancellationToken::new());
-        let endpoint =
-            Endpoint::start(listener, Registry::default(), Readiness::BeaconNodeDown, 8, shutdown.clone());
+        let endpoint = Endpoint::start(
+            listener,
+            Registry::default(),
+            Readiness::BeaconNodeDown,
+            8,
+            HostCheck::AllClients,
+            shutdown.clone(),
+        );
         let fetch = async |path| https::web::get_at(address, path, 1 << 20).await;
         assert_eq!(fetch("/livez").await.expect("it is alive"), b"ok");
         assert!(fetch("/readyz").await.expect_err("it is not ready").to_string().contains("503"));

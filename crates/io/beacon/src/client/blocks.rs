@@ -36,6 +36,37 @@ pub(crate) struct ChosenBuilder {
     pub(super) url: String,
 }
 
+/// The version of the route that produces blocks. Only that version's own flag says how to read the body, because some beacon nodes send
+/// both flags, and leave the other one at its default.
+#[derive(Clone, Copy)]
+enum Route {
+    V3,
+    V4,
+}
+
+impl Route {
+    fn fork(self, name: &str) -> Result<Fork, Problem> {
+        match self {
+            Route::V3 => read::fork(name)?.supported().map_err(read::unsupported),
+            Route::V4 => read::fork(name),
+        }
+    }
+
+    fn flag_header(self) -> &'static str {
+        match self {
+            Route::V3 => PAYLOAD_BLINDED,
+            Route::V4 => PAYLOAD_INCLUDED,
+        }
+    }
+
+    fn is_blinded(self, flag: bool) -> bool {
+        match self {
+            Route::V3 => flag,
+            Route::V4 => !flag,
+        }
+    }
+}
+
 impl Client {
     /// Requests a block for `slot` from the first endpoint that can produce one. `randao_reveal` must be the validator's full signature,
     /// not a partial one. `builder_boost` is the percentage applied to builders' bids: 0 never accepts one, `u64::MAX` always does.
@@ -52,8 +83,7 @@ impl Client {
     ) -> Result<ProducedBlock, Error> {
         let query = query(randao_reveal, graffiti);
         let path = format!("/eth/v3/validator/blocks/{slot}?{query}&builder_boost_factor={builder_boost}");
-        let supported = |name: &str| read::fork(name)?.supported().map_err(read::unsupported);
-        self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), supported).await
+        self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), Route::V3).await
     }
 
     /// Requests a block for Gloas or later, including the payload if the beacon node builds it locally. `builders` says which builder bids
@@ -77,10 +107,10 @@ impl Client {
         let path = format!("/eth/v4/validator/blocks/{slot}?{query}&include_payload=true");
         let post =
             Call::post_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
-        match self.request_block(preset, slot, post.with_fork(Fork::Gloas), read::fork).await {
+        match self.request_block(preset, slot, post.with_fork(Fork::Gloas), Route::V4).await {
             Err(error) if error.has_rejection() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
-                self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), read::fork).await
+                self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), Route::V4).await
             }
             produced => produced,
         }
@@ -91,7 +121,7 @@ impl Client {
         preset: Preset,
         slot: Slot,
         call: Call,
-        fork: impl Fn(&str) -> Result<Fork, Problem> + Send + Sync,
+        route: Route,
     ) -> Result<ProducedBlock, Error> {
         let config = &self.inner.config;
         let call = Call {
@@ -107,8 +137,8 @@ impl Client {
         };
         let read = |response: &ApiResponse| {
             let produced = match read::media_type(response) {
-                Some(MediaType::Ssz) => from_ssz(preset, response, &fork),
-                _ => from_json(preset, response, &fork),
+                Some(MediaType::Ssz) => from_ssz(preset, response, route),
+                _ => from_json(preset, response, route),
             }?;
             match produced.proposal.slot() {
                 found if found == slot => Ok((produced, builder_url(response))),
@@ -137,19 +167,15 @@ fn builder_url(response: &ApiResponse) -> Option<String> {
     if url.len() <= BUILDER_URL_MAX { Some(url.to_owned()) } else { None }
 }
 
-fn from_ssz(
-    preset: Preset,
-    response: &ApiResponse,
-    fork: &impl Fn(&str) -> Result<Fork, Problem>,
-) -> Result<ProducedBlock, Problem> {
-    let missing = |name| Problem::Malformed(format!("an SSZ block without header {name}"));
-    let fork = fork(read::header(response, CONSENSUS_VERSION).ok_or_else(|| missing(CONSENSUS_VERSION))?)?;
-    let flag = |name| -> Result<Option<bool>, Problem> {
-        let value = read::header(response, name).map(str::to_ascii_lowercase);
-        value.map(|value| value.parse().map_err(malformed)).transpose()
+fn from_ssz(preset: Preset, response: &ApiResponse, route: Route) -> Result<ProducedBlock, Problem> {
+    let header = |name| {
+        let missing = || Problem::Malformed(format!("an SSZ block without header {name}"));
+        read::header(response, name).ok_or_else(missing)
     };
-    let blinded = is_blinded(flag(PAYLOAD_BLINDED)?, flag(PAYLOAD_INCLUDED)?);
-    let blinded = blinded.ok_or_else(|| missing(PAYLOAD_BLINDED))?;
+    let fork = route.fork(header(CONSENSUS_VERSION)?)?;
+    let blinded =
+        route.is_blinded(header(route.flag_header())?.to_ascii_lowercase().parse().map_err(malformed)?);
+
     Ok(ProducedBlock {
         proposal: Proposal::from_shared_ssz(preset, fork, blinded, response.body.clone())
             .map_err(malformed)?,
@@ -158,34 +184,33 @@ fn from_ssz(
     })
 }
 
-fn from_json(
-    preset: Preset,
-    response: &ApiResponse,
-    fork: &impl Fn(&str) -> Result<Fork, Problem>,
-) -> Result<ProducedBlock, Problem> {
+fn from_json(preset: Preset, response: &ApiResponse, route: Route) -> Result<ProducedBlock, Problem> {
     #[derive(Deserialize)]
     struct Entry<'a> {
         version: String,
-        execution_payload_blinded: Option<bool>,
-        execution_payload_included: Option<bool>,
+        #[serde(borrow)]
+        execution_payload_blinded: Option<&'a RawValue>,
+        #[serde(borrow)]
+        execution_payload_included: Option<&'a RawValue>,
         execution_payload_value: Option<String>,
         consensus_block_value: Option<String>,
         #[serde(borrow)]
         data: &'a RawValue,
     }
     let entry: Entry<'_> = serde_json::from_slice(&response.body).map_err(malformed)?;
-    let fork = fork(&entry.version)?;
+    let fork = route.fork(&entry.version)?;
+
+    let (name, flag) = match route {
+        Route::V3 => ("execution_payload_blinded", entry.execution_payload_blinded),
+        Route::V4 => ("execution_payload_included", entry.execution_payload_included),
+    };
+    let flag = flag.ok_or_else(|| Problem::Malformed(format!("missing field `{name}`")))?;
+    let blinded = route.is_blinded(serde_json::from_str(flag.get()).map_err(malformed)?);
+
     let data = entry.data.get().as_bytes();
-    let blinded = is_blinded(entry.execution_payload_blinded, entry.execution_payload_included)
-        .ok_or_else(|| Problem::Malformed("missing field `execution_payload_blinded`".to_owned()))?;
     Ok(ProducedBlock {
         proposal: Proposal::from_json(preset, fork, blinded, data).map_err(malformed)?,
         payload_value_wei: entry.execution_payload_value.and_then(|value| value.parse().ok()),
         block_value_wei: entry.consensus_block_value.and_then(|value| value.parse().ok()),
     })
-}
-
-/// Returns whether a produced block is blinded. A v3 response says so directly; a v4 response says whether the payload is included.
-fn is_blinded(blinded: Option<bool>, included: Option<bool>) -> Option<bool> {
-    blinded.or(included.map(|included| !included))
 }

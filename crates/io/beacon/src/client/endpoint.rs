@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -28,9 +28,11 @@ pub(crate) struct Endpoint {
     url: Url,
     name: String,
     headers: HeaderMap,
-    http: reqwest::Client,
+    http: https::Pool,
     /// An HTTP client that does not decompress responses, so that they can be proxied to the validator client unchanged.
-    raw: reqwest::Client,
+    raw: https::Pool,
+    /// How often `http` had dropped its connections when it was last used.
+    renewals: AtomicU64,
     pub(super) health: Mutex<Health>,
     pub(super) warnings: Mutex<Warnings>,
     pub(super) latencies: Mutex<Latencies>,
@@ -54,11 +56,11 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub(crate) fn all_of(config: &ClientConfig) -> Result<Vec<Arc<Endpoint>>, Error> {
         let tls = tls(config)?;
-        let http = http_client(config, tls.clone(), true)?;
-        let raw = http_client(config, tls, false)?;
         let headers = configured_headers(config)?;
         let build = |(position, url): (usize, &Url)| {
-            let mut endpoint = Endpoint::new(position, url, headers.clone(), http.clone(), raw.clone())?;
+            let (http, raw) =
+                (http_client(config, tls.clone(), true)?, http_client(config, tls.clone(), false)?);
+            let mut endpoint = Endpoint::new(position, url, headers.clone(), http, raw)?;
             // Addresses may differ only in their secrets.
             if config.endpoints[..position].iter().any(|other| redacted(other) == endpoint.name) {
                 endpoint.name = format!("{}#{}", endpoint.name, position + 1);
@@ -72,8 +74,8 @@ impl Endpoint {
         position: usize,
         url: &Url,
         headers: HeaderMap,
-        http: reqwest::Client,
-        raw: reqwest::Client,
+        http: https::Pool,
+        raw: https::Pool,
     ) -> Result<Endpoint, Error> {
         let name = redacted(url);
         let refuse = |why: &str| Error::BadEndpoint { endpoint: name.clone(), why: why.to_owned() };
@@ -92,6 +94,7 @@ impl Endpoint {
             headers,
             http,
             raw,
+            renewals: AtomicU64::new(0),
             health: Mutex::default(),
             warnings: Mutex::default(),
             latencies: Mutex::default(),
@@ -125,6 +128,19 @@ impl Endpoint {
     /// Makes the next request verify the endpoint's network again, because a different beacon node may now be at this address.
     pub(crate) fn forget_network(&self) {
         self.verified.store(false, Ordering::Release);
+    }
+
+    /// Forgets the endpoint's network if its name has moved to another address.
+    pub(crate) fn notice_new_address(&self) {
+        let renewals = self.http.renewals();
+        if self.renewals.swap(renewals, Ordering::Relaxed) != renewals {
+            self.forget_network();
+        }
+    }
+
+    /// Returns a number that changes when an open event stream may lead to a previous address.
+    pub(crate) fn stream_renewals(&self) -> u64 {
+        self.raw.renewals()
     }
 
     pub(crate) fn failure(&self, problem: Problem) -> EndpointFailure {
@@ -179,7 +195,7 @@ impl Endpoint {
         if let Some(reply) = crate::fuzzing::response(call) {
             return reply;
         }
-        let mut request = self.http.request(call.method.clone(), self.address(&call.path));
+        let mut request = self.http.client().request(call.method.clone(), self.address(&call.path));
         request = request.headers(self.headers.clone()).header(ACCEPT, call.accept);
         if let Some((media, body)) = &call.body {
             request = request.header(CONTENT_TYPE, media.as_str()).body(body.clone());
@@ -205,7 +221,7 @@ impl Endpoint {
 
     /// Builds a request whose response is not decompressed, so that it can be forwarded as is.
     pub(crate) fn raw_request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
-        self.raw.request(method, self.address(path))
+        self.raw.client().request(method, self.address(path))
     }
 
     /// Returns the configured headers that are sent with every request.

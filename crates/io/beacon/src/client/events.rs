@@ -3,6 +3,9 @@
 //!
 //! An endpoint rejects the whole subscription if it does not support one of the topics. The client then probes which topics it supports,
 //! and subscribes to those.
+//!
+//! The topics go into one comma-separated parameter, because Caplin silently ignores all but the first. The client repeats the parameter
+//! only for an endpoint that accepts each topic but rejects their list.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -94,6 +97,7 @@ struct Listener {
 
 struct Connection {
     endpoint: Arc<Endpoint>,
+    renewals: u64,
     since: Instant,
     bytes: BoxStream<'static, Result<Bytes, reqwest::Error>>,
     parser: Parser,
@@ -194,14 +198,17 @@ impl Connection {
         endpoint: Arc<Endpoint>,
         topics: &[String],
     ) -> Result<Connection, Problem> {
-        let response = match subscribe(client, &endpoint, topics).await {
+        let response = match subscribe(client, &endpoint, &[topics.join(",")]).await {
             Err(problem) if problem.is_rejection() => {
                 let offered = accepted_topics(client, &endpoint, topics).await;
                 endpoint.log_missing_topics(topics, &offered, &problem);
                 if offered.is_empty() {
                     return Err(problem);
                 }
-                subscribe(client, &endpoint, &offered).await?
+                match subscribe(client, &endpoint, &[offered.join(",")]).await {
+                    Err(problem) if problem.is_rejection() => subscribe(client, &endpoint, &offered).await?,
+                    response => response?,
+                }
             }
             response => {
                 let response = response?;
@@ -214,7 +221,16 @@ impl Connection {
         let has_slashings = topics.iter().any(|topic| topic == "attester_slashing");
         let limit = if has_slashings { Limits::SLASHING_EVENT } else { Limits::EVENT };
         let parser = Parser::new(limit);
-        Ok(Connection { endpoint, since: Instant::now(), bytes, parser, limit, ready: VecDeque::new() })
+        let renewals = endpoint.stream_renewals();
+        Ok(Connection {
+            endpoint,
+            renewals,
+            since: Instant::now(),
+            bytes,
+            parser,
+            limit,
+            ready: VecDeque::new(),
+        })
     }
 
     async fn next(&mut self, client: &Client) -> Result<Event, Problem> {
@@ -224,6 +240,10 @@ impl Connection {
             if let Some(event) = self.ready.pop_front() {
                 return Ok(event);
             }
+            if self.endpoint.stream_renewals() != self.renewals {
+                return Err(Problem::Broke("its name has moved to another address".to_owned()));
+            }
+
             let chunk = match timeout(idle, self.bytes.next()).await {
                 Err(_) => return Err(Problem::TimedOut(idle)),
                 Ok(None) => return Err(Problem::Broke("the event stream ended".to_owned())),
@@ -281,6 +301,7 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
     join_all(requested).await.into_iter().flatten().collect()
 }
 
+/// Sends each element of `topics` as a parameter of its own.
 async fn subscribe(
     client: &Client,
     endpoint: &Endpoint,
@@ -297,9 +318,10 @@ async fn request(
     topics: &[String],
 ) -> Result<reqwest::Response, Problem> {
     endpoint.verify(&client.inner).await?;
-    // One parameter per topic: some beacon nodes read a comma-separated list as a single unknown topic.
     let topics = topics.iter().map(|topic| ("topics", topic));
     let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(topics).finish();
+    // Not every server decodes the parameter before it splits the list.
+    let query = query.replace("%2C", ",");
     let path = format!("/eth/v1/events?{query}");
     let request = endpoint.raw_request(Method::GET, &path).headers(endpoint.headers());
     let request = request.header(ACCEPT, "text/event-stream").header(CACHE_CONTROL, "no-cache");

@@ -106,6 +106,7 @@ impl Endpoint {
     /// Checks that the beacon node is on the cluster's chain. A successful check is cached until `forget_network` is called, for example
     /// because the beacon node has become unreachable.
     pub(crate) async fn verify(&self, inner: &Inner) -> Result<(), Problem> {
+        self.notice_new_address();
         if self.verified.load(Ordering::Acquire) {
             return Ok(());
         }

@@ -12,13 +12,13 @@ use eth::{Epoch, PublicKeyBytes, Root, Slot, ValidatorIndex};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::call::{Call, Limits, PlainerForm};
+use super::call::{ApiResponse, Call, Limits, PlainerForm};
 use super::chain::is_unknown;
 use super::{Client, ValidatorList, ValidatorQuery, read};
 use crate::api::StakeEntry;
 use crate::api::block::{Block, Committee};
 use crate::api::payment::{BlockPayment, Payload};
-use crate::error::Error;
+use crate::error::{Error, Problem};
 
 pub(super) const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
 
@@ -34,7 +34,7 @@ impl Client {
     /// # Errors
     /// Fails if the request to the healthiest endpoint fails.
     pub async fn contents_if_shown(&self, slot: Slot) -> Result<Option<Block>, Error> {
-        let block: Block = match self.observe(self.blinded_block_call(slot)).await {
+        let block: Block = match self.observe_with(self.blinded_block_call(slot), read::block).await {
             Err(error) if is_unknown(&error) => return Ok(None),
             response => response?,
         };
@@ -62,7 +62,8 @@ impl Client {
     /// # Errors
     /// The request fails. No other beacon node is tried.
     pub async fn payment_if_shown(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
-        match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
+        let call = self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK);
+        match self.observe_with(call, read::block).await {
             Err(error) if is_unknown(&error) => Ok(None),
             response => response.map(Some),
         }
@@ -133,8 +134,16 @@ impl Client {
     }
 
     pub(super) async fn observe<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
+        self.observe_with(call, read::data).await
+    }
+
+    pub(super) async fn observe_with<T>(
+        &self,
+        call: Call,
+        read: fn(&ApiResponse) -> Result<T, Problem>,
+    ) -> Result<T, Error> {
         let endpoint = self.ranked().into_iter().next().expect("a client has an endpoint");
-        let response = self.exchange(&endpoint, &call, &read::data).await;
+        let response = self.exchange(&endpoint, &call, &read).await;
         response.map_err(|problem| Error::Failed {
             request: call.name,
             failures: vec![endpoint.failure(problem)],

@@ -42,7 +42,7 @@ impl Client {
     /// # Errors
     /// The request fails, or the beacon node does not have the block.
     pub async fn contents_of(&self, root: Root) -> Result<Block, Error> {
-        self.observe(self.blinded_block_call(root)).await
+        self.observe_with(self.blinded_block_call(root), super::read::block).await
     }
 
     /// Fetches the slots in which these validators attest in `epoch`, which may be the previous one.

@@ -1,7 +1,7 @@
-//! The HTTP client that all endpoints share, its errors, and size limits for bodies.
+//! An endpoint's HTTP client, its errors, and size limits for bodies.
 
 use bytes::Bytes;
-use https::{BodyError, innermost};
+use https::{BodyError, Pool, innermost};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::call::Limits;
@@ -22,16 +22,13 @@ pub(crate) fn tls(config: &ClientConfig) -> Result<Option<rustls::ClientConfig>,
     https::client_tls().map(Some).map_err(|why| Error::Http { why })
 }
 
-/// Builds the HTTP client that all endpoints share.
 pub(crate) fn http_client(
     config: &ClientConfig,
     tls: Option<rustls::ClientConfig>,
     decompress: bool,
-) -> Result<reqwest::Client, Error> {
-    https::outward_client(tls)
-        .gzip(decompress)
-        .connect_timeout(config.timeout)
-        .build()
+) -> Result<Pool, Error> {
+    let timeout = config.timeout;
+    Pool::new(move || https::outward_client(tls.clone()).gzip(decompress).connect_timeout(timeout))
         .map_err(|error| Error::Http { why: innermost(&error) })
 }
 

@@ -3,17 +3,23 @@
 //! The API has no password, and forwarded requests reach the beacon node with this node's credentials. So web pages must not be able to use
 //! it, and no path may be interpreted differently here and at the beacon node.
 
-use std::net::IpAddr;
+use std::sync::Arc;
 
-use axum::extract::Request;
-use axum::http::header::{HOST, ORIGIN, USER_AGENT};
-use axum::http::uri::Authority;
+use axum::extract::{Request, State};
+use axum::http::header::ORIGIN;
 use axum::http::{HeaderMap, Method};
 
-use super::ApiError;
+use super::{ApiError, App, Backend, HostCheck};
 
 /// Middleware that rejects browser requests, unsupported methods and paths that are not normalised.
-pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
+pub(crate) async fn admit<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    request: Request,
+) -> Result<Request, ApiError> {
+    let needs_client = !app.backend.signs_for_all();
+    let host_check = if needs_client { HostCheck::Browsers } else { app.config.host_check };
+    host_check.check(&request).map_err(|error| ApiError::new(403, "web_page", error.to_string()))?;
+
     if is_from_web_page(request.headers()) {
         let message = "the validator API does not accept browser requests; use a validator client, or another program that does not set the \
              Origin header";
@@ -33,27 +39,10 @@ pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
     Ok(request)
 }
 
-/// Whether a browser sent the request on behalf of a web page. Any of these signs is enough:
-///
-/// - An `Origin` header. Browsers send it with every POST, but not with every GET.
-/// - A `Sec-Fetch-Site` header other than `none`. Browsers send it with a GET to the local machine.
-/// - A `User-Agent` that starts with `Mozilla/`, and a `Host` that is neither an IP address nor `localhost`. This catches DNS rebinding,
-///   where the first two headers are absent.
-///
-/// `Host` alone is not enough, because validator clients may use any host name, such as that of a container or a reverse proxy.
+/// Whether a browser sent the request on behalf of a web page. Browsers send `Origin` with every POST, and `Sec-Fetch-Site` with a GET to
+/// the local machine. After DNS rebinding a GET has neither, which is what the host check is for.
 fn is_from_web_page(headers: &HeaderMap) -> bool {
-    let is_browser = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
-    headers.contains_key(ORIGIN)
-        || headers.get("sec-fetch-site").is_some_and(|site| site != "none")
-        || (is_browser && !headers.get(HOST).is_some_and(|host| is_address(host.as_bytes())))
-}
-
-/// Whether the host is an IP address or `localhost`. Unlike a domain name, these cannot be used for DNS rebinding.
-fn is_address(host: &[u8]) -> bool {
-    Authority::try_from(host).is_ok_and(|authority| {
-        let name = authority.host().trim_matches(['[', ']']);
-        name.parse::<IpAddr>().is_ok() || name.eq_ignore_ascii_case("localhost")
-    })
+    headers.contains_key(ORIGIN) || headers.get("sec-fetch-site").is_some_and(|site| site != "none")
 }
 
 /// Whether the path is normalised, so that no URL library or server would rewrite it. Beacon API paths never need escapes.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::handler::Handler;
 use axum::http::uri::Uri;
-use axum::middleware::{from_fn_with_state, map_request};
+use axum::middleware::{from_fn_with_state, map_request_with_state};
 use axum::routing::{MethodRouter, get, post};
 
 use super::observe::{Observed, observe};
@@ -34,7 +34,7 @@ pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
     let through = from_fn_with_state(through, observe::<B>);
     let fallback = proxy::proxy::<B>.layer(through);
     let router = table.router.method_not_allowed_fallback(fallback.clone()).fallback(fallback);
-    router.layer(map_request(admission::admit)).with_state(app)
+    router.layer(map_request_with_state(app.clone(), admission::admit::<B>)).with_state(app)
 }
 
 fn duty_routes<B: Backend>(table: Table<B>) -> Table<B> {

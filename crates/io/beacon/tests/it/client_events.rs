@@ -50,7 +50,7 @@ async fn events_arrive_in_chunks_of_any_size() {
     assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
     assert_eq!(next(&mut events).await, event("head", "{}"));
     assert_eq!(next(&mut events).await, event("block", "1"));
-    assert_eq!(node.request_lines(), ["GET /eth/v1/events?topics=head&topics=block"]);
+    assert_eq!(node.request_lines(), ["GET /eth/v1/events?topics=head,block"]);
 }
 
 #[tokio::test]
@@ -171,7 +171,7 @@ async fn the_stream_leaves_a_node_whose_constants_have_changed() {
     assert!(matches!(problem, Problem::OtherChain(_)), "{problem}");
 }
 
-/// A beacon node that refuses a request with any topic but these.
+/// A beacon node that refuses a request with any topic but these, and takes a comma-separated list for one topic.
 fn knowing(topics: &'static [&'static str]) -> Router {
     let handler = move |uri: axum::http::Uri| async move {
         let requested =
@@ -213,6 +213,45 @@ async fn a_refused_topic_is_requested_again_after_a_reconnect() {
         assert_eq!(next(&mut events).await, event("head", "1"));
         assert!(matches!(next(&mut events).await, EventItem::Gap(_)));
     }
-    let whole = "GET /eth/v1/events?topics=head_v2&topics=head";
+    let whole = "GET /eth/v1/events?topics=head_v2,head";
     assert_eq!(node.request_lines().iter().filter(|line| *line == whole).count(), 2);
+}
+
+#[tokio::test]
+async fn a_beacon_node_that_reads_only_the_first_parameter_sends_all_topics_that_it_knows() {
+    let handler = |uri: axum::http::Uri| async move {
+        let first = uri.query().unwrap_or_default().split('&').find_map(|pair| pair.strip_prefix("topics="));
+        let topics: Vec<&str> = first.unwrap_or_default().split(',').collect();
+        if topics.contains(&"unknown") {
+            return StatusCode::BAD_REQUEST.into_response();
+        }
+        topics.iter().map(|topic| format!("event: {topic}\ndata: 1\n\n")).collect::<String>().into_response()
+    };
+    let node = Node::start(Router::new().route("/eth/v1/events", get(handler))).await;
+
+    for topics in [&["head", "block"][..], &["head", "unknown", "block"]] {
+        let mut events = client([node.url()]).events(topics);
+        assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
+        assert_eq!(
+            [next(&mut events).await, next(&mut events).await],
+            [event("head", "1"), event("block", "1")]
+        );
+    }
+}
+
+#[test]
+fn each_version_of_the_head_event_is_read_by_its_own_fields() {
+    let root = |byte| eth::Root([byte; 32]);
+    let data = serde_json::json!({
+        "slot": "5", "block": root(9),
+        "previous_duty_dependent_root": root(1), "current_duty_dependent_root": root(2),
+        "current_epoch_dependent_root": root(3), "next_epoch_dependent_root": root(4),
+    });
+
+    for (topic, data, roots) in
+        [("head", data.clone(), [1, 2]), ("head_v2", serde_json::json!({ "data": data }), [3, 4])]
+    {
+        let head = beacon::api::HeadEvent::read(topic, &data.to_string()).expect("a head");
+        assert_eq!([head.previous_duty_dependent_root, head.current_duty_dependent_root], roots.map(root));
+    }
 }

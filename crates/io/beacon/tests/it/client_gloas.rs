@@ -34,18 +34,20 @@ fn wanting(builder_boost_factor: u64) -> BuilderConfig {
     BuilderConfig { builder_boost_factor, ..BuilderConfig::default() }
 }
 
-/// Returns the proposal as two responses: from a beacon node that prefers SSZ, and from one that supports only JSON.
+/// Returns the proposal as two responses: from a beacon node that prefers SSZ, and from one that supports only JSON. Like
+/// Caplin's, they also have the flag of the route's previous version.
 fn responses(proposal: &Proposal) -> [axum::response::Response; 2] {
     let included = if proposal.blinded() { "false" } else { "true" };
     let headers = [
         ("content-type", "application/octet-stream"),
         ("eth-consensus-version", "gloas"),
         ("eth-execution-payload-included", included),
+        ("eth-execution-payload-blinded", "false"),
         ("eth-builder-url", BUILDER),
     ];
     let data: Value = serde_json::from_slice(&proposal.to_json()).expect("JSON");
     let json = json!({ "version": "gloas", "execution_payload_included": !proposal.blinded(),
-                       "consensus_block_value": "7", "data": data });
+                       "execution_payload_blinded": false, "consensus_block_value": "7", "data": data });
     let json = ([("eth-builder-url", BUILDER)], axum::Json(json));
     [(headers, proposal.to_ssz().to_vec()).into_response(), json.into_response()]
 }

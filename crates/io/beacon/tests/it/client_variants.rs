@@ -247,7 +247,7 @@ async fn veros_four_kinds_of_events_are_one_stream() {
     assert_eq!(response.headers()["content-type"], "text/event-stream");
     let event = response.chunk().await.expect("no error").expect("an event");
     assert!(event.starts_with(b"event: head\ndata: {"), "{event:?}");
-    assert_eq!(node.request_lines(), [format!("GET {path}")]);
+    assert_eq!(node.request_lines(), [format!("GET {}", path.replace("&topics=", ","))]);
 }
 
 #[tokio::test]

@@ -67,7 +67,8 @@ impl Queries {
 }
 
 fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
-    https::outward_client(config.tls.clone()).redirect(Policy::limited(3)).build()
+    // Requests are rare, and a kept connection could outlive the relay's address.
+    https::outward_client(config.tls.clone()).redirect(Policy::limited(3)).pool_max_idle_per_host(0).build()
 }
 
 /// Polls one relay's URL for its addresses, until the receiver of `responses` is dropped.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use custody::{Error, SignerError};
-use https::innermost;
+use https::{Pool, innermost};
 use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
@@ -47,8 +47,8 @@ pub(super) enum Reuse {
 
 #[derive(Debug)]
 struct Clients {
-    with_pool: Client,
-    without_pool: Client,
+    with_pool: Pool,
+    without_pool: Pool,
 }
 
 type Changes = Vec<Option<SystemTime>>;
@@ -103,8 +103,8 @@ impl Connection {
 
     fn http(&self, reuse: Reuse) -> Client {
         match reuse {
-            Reuse::Kept => self.http.read().with_pool.clone(),
-            Reuse::Never => self.http.read().without_pool.clone(),
+            Reuse::Kept => self.http.read().with_pool.client(),
+            Reuse::Never => self.http.read().without_pool.client(),
         }
     }
 
@@ -215,12 +215,14 @@ fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, error_help::Exp
         _ => return Err("the URL must start with http:// or https://".into()),
     };
     let client = |kept_connections| {
-        https::client(tls.clone())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(kept_connections)
-            .build()
-            .map_err(|error| innermost(&error))
+        let tls = tls.clone();
+        let builder = move || {
+            https::client(tls.clone())
+                .connect_timeout(CONNECT_TIMEOUT)
+                .pool_idle_timeout(IDLE_TIMEOUT)
+                .pool_max_idle_per_host(kept_connections)
+        };
+        Pool::new(builder).map_err(|error| innermost(&error))
     };
     Ok(Clients { with_pool: client(super::CONNECTIONS)?, without_pool: client(0)? })
 }

@@ -144,7 +144,7 @@ impl Parts<'_> {
             None
         };
         let server = Server::new(
-            settings::server(&self.spec, tls),
+            settings::server(self.config, &self.spec, tls),
             backend.for_clients(own.as_ref().map(OwnSigning::signers)).on_chain(chain.clone()),
             self.client.clone(),
             settings::shares(&self.membership),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::client::ClientConfig;
-use beacon::server::{ServerConfig, Shares, Tls};
+use beacon::server::{HostCheck, ServerConfig, Shares, Tls};
 use diagnosis::{Identity, Readiness};
 use duty::Time;
 use eth::{KnownChain, Spec, Version};
@@ -24,10 +24,12 @@ use crate::{Config, Error};
 ///
 /// Phalanx's duty engine may keep a request waiting, for example until the cluster reaches consensus. The server's timeout of three slots
 /// is slightly longer than that wait can be. So if a duty fails, the client receives the engine's reason instead of a bare timeout.
-pub(super) fn server(spec: &Spec, tls: Option<Tls>) -> ServerConfig {
+pub(super) fn server(config: &Config, spec: &Spec, tls: Option<Tls>) -> ServerConfig {
     let slot = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs());
     let connections_max = OpenFiles::of_process().api_connections();
-    ServerConfig { tls, request_timeout: 3 * slot, connections_max, ..ServerConfig::default() }
+    // No web page has a certificate that its browser accepts for this server.
+    let host_check = if tls.is_some() { HostCheck::Browsers } else { config.validator_api_host_check() };
+    ServerConfig { tls, host_check, request_timeout: 3 * slot, connections_max, ..ServerConfig::default() }
 }
 
 /// Returns the public key shares of this node and of the other nodes. The latter let the server detect a validator client that has another
