@@ -354,7 +354,7 @@ pub(crate) struct Run {
     #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) builder_api: Option<bool>,
     /// Percentage multiplier applied to a builder's bid when comparing it with the local block; with 0, a bid is only used if there is no
-    /// local block [default: 100; with --builder-api, any bid wins before Gloas]
+    /// local block [default: 100; with --builder-api and a Charon peer, any bid wins before Gloas]
     #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT")]
     pub(crate) builder_boost_factor: Option<u64>,
     /// Builders to request bids from after the Gloas fork, in addition to those from `phalanx suggest builders`. A threshold of operators

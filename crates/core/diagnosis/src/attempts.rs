@@ -99,6 +99,8 @@ pub enum Miss {
     Stalled(Stall),
     /// The duty's result was published, but not included on the chain.
     LeftOut,
+    /// The cluster signed a builder's block, but an MEV relay did not publish it.
+    AtRelay,
     /// The block was published late, this many milliseconds into its slot.
     Late(i64),
     /// Too few nodes were connected during the duty's slot.

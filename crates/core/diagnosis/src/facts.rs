@@ -72,6 +72,9 @@ pub struct Facts {
     /// True if the cluster has only just regained enough nodes to sign after an outage. A peer's report that it cannot sign may then still
     /// date from the outage.
     pub is_quorum_new: bool,
+    /// True during this node's doppelganger check, and for an epoch afterwards. Its peers run the same check, which may begin long after
+    /// their start and end a little later than this node's.
+    pub may_peers_be_checking: bool,
 
     /// Whether this node is ready to perform validator duties and, if not, why.
     pub readiness: Readiness,
@@ -399,4 +402,6 @@ pub struct Tally {
     /// True if the duty's slot fell in an outage. Either less than a quorum of nodes was connected for at least half of the slot, or too
     /// few of the connected nodes could sign.
     pub is_in_outage: bool,
+    /// Whether the duty was a builder's block that only an MEV relay could publish.
+    pub needs_relay: bool,
 }

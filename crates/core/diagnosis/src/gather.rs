@@ -100,6 +100,8 @@ impl Facts {
                 .outages
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
+            may_peers_be_checking: (observed.is_checking_for_doppelgangers && !observed.is_restored)
+                || observed.check_passed_in.is_some_and(|passed| slot.0 <= passed.0 + spec.slots_per_epoch),
             readiness,
             blocker: moment.blocker(readiness),
             shares: observed.shares.clone(),
@@ -414,6 +416,7 @@ fn tallies(history: &History, kind: DutyKind, now: Slot, is_in_outage: impl Fn(S
         is_unknown: steps.outcome(duty.slot, now) == Outcome::Unknown,
         is_signed: steps.complete.is_some(),
         is_in_outage: is_in_outage(duty.slot),
+        needs_relay: steps.needs_relay,
     };
     ended.map(tally).collect()
 }

@@ -93,6 +93,8 @@ pub struct Steps {
     /// When the first of the duty's signed messages was known to be published, in milliseconds from the start of the slot. Either a beacon
     /// node accepted the message from this node, or this node found the message on chain after a peer had published it.
     pub published: Option<i64>,
+    /// Whether the signed block was a builder's before Gloas, whose payload only an MEV relay has.
+    pub needs_relay: bool,
     /// The number of signatures that the duty needs: one per validator, or one for each of a validator's subcommittees.
     pub expected: usize,
     /// How many of the expected signatures belong to slashed validators, for which nobody signs.

@@ -162,6 +162,7 @@ pub fn is_missed(tally: &Tally) -> bool {
 pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
         _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),
+        _ if is_lost_at_relay(tally) => Some(of_miss(&Miss::AtRelay, kind).sentences()),
         Some(reason) => Some(reason.text_for(kind).to_owned()),
         None if tally.is_left_out => Some(of_miss(&Miss::LeftOut, kind).sentences()),
         None => None,
@@ -172,10 +173,15 @@ pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
 pub(crate) fn advice(tally: &Tally, kind: DutyKind) -> Advice {
     match tally.reason {
         _ if tally.is_in_outage => Advice::new(TOO_FEW_NODES, Step::CallOperators),
+        _ if is_lost_at_relay(tally) => of_miss(&Miss::AtRelay, kind),
         Some(reason) => of_reason(reason, kind),
         None if tally.is_left_out => of_miss(&Miss::LeftOut, kind),
         None => of_stall(tally.stall),
     }
+}
+
+pub(crate) fn is_lost_at_relay(tally: &Tally) -> bool {
+    tally.needs_relay && tally.reason.map_or(tally.is_left_out, |reason| reason == Reason::PublicationFailed)
 }
 
 pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
@@ -186,6 +192,11 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
         },
         Miss::Stalled(stall) => of_stall(*stall),
         Miss::LeftOut => Advice::new("it was published but not included on chain", Step::ConnectBeaconNode),
+        Miss::AtRelay => Advice::new(
+            "the cluster signed a builder's block, but the MEV relay did not get it on chain",
+            "check MEV-boost's log for that slot, and remove the relay if it keeps failing. If the log has no request for the payload, \
+             check your beacon node's log",
+        ),
         Miss::Late(ms) => Advice::new(
             format!("it was published late, {} into its slot, and was orphaned", seconds(*ms)),
             "run `phalanx replay --missed` to see which step was slow",

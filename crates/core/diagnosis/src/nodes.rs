@@ -112,6 +112,7 @@ fn assess_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict 
         _ if is_me && facts.wait == Some(Wait::NewShares) => true,
         _ if is_me && facts.wait.is_some() => has_quorum || node.age == Age::Connecting,
         _ if is_me => node.is_waiting && !is_unable,
+        _ if node.is_waiting && facts.may_peers_be_checking => true,
         // Its report may still be about the missing quorum.
         _ if is_unable && facts.is_quorum_new => true,
         Age::Connecting => is_unable || node.is_waiting || !unsigned.is_empty(),
@@ -151,6 +152,15 @@ mod tests {
                 Facts { attestations: vec![Tally { is_unknown, is_signed, ..tally(9, 0) }], ..healthy(4) };
             facts.nodes[1..3].iter_mut().for_each(|node| node.says_unable = true);
             assert_eq!(Nodes::assess(&facts).stands_still, expected, "{is_unknown} {is_signed}");
+        }
+    }
+
+    #[test]
+    fn peers_that_share_the_doppelganger_check_are_starting_however_long_they_have_run() {
+        for (may_peers_be_checking, are_too_few) in [(true, false), (false, true)] {
+            let mut facts = Facts { may_peers_be_checking, ..healthy(4) };
+            facts.nodes[1..].iter_mut().for_each(|node| node.is_waiting = true);
+            assert_eq!(Nodes::assess(&facts).are_too_few(), are_too_few);
         }
     }
 

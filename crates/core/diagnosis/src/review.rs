@@ -66,7 +66,9 @@ impl Review<'_> {
         let Nodes { able, starting, has_quorum, .. } = self.nodes;
         let needed = self.facts.needed;
         let is_connected = self.observed.connected.len() + 1 >= needed;
-        let waits_for_starting_nodes = able < needed && able + starting >= needed;
+        // The doppelganger check is the cause of its own misses.
+        let waits_for_starting_nodes =
+            able < needed && able + starting >= needed && !self.facts.may_peers_be_checking;
         if is_connected && (!has_quorum || waits_for_starting_nodes) {
             self.observed.outages.include(self.spec.slot_at_ns(self.now.0));
         }
@@ -250,10 +252,11 @@ impl Review<'_> {
                 ),
                 _,
             ) => None,
-            (Some(reason), _) => Some(Miss::Reason(reason.code().to_owned())),
             (None, Some(ms)) if kind == DutyKind::Proposer && ms > late_from_ms(tally.slot, self.spec) => {
                 Some(Miss::Late(ms))
             }
+            _ if crate::losses::is_lost_at_relay(tally) => Some(Miss::AtRelay),
+            (Some(reason), _) => Some(Miss::Reason(reason.code().to_owned())),
             (None, _) if tally.is_left_out => Some(Miss::LeftOut),
             (None, _) => Some(Miss::Stalled(tally.stall)),
         }

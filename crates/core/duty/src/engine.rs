@@ -409,6 +409,11 @@ impl Engine {
         self.config.threshold
     }
 
+    /// Whether `peer` is connected, or is this node.
+    pub fn is_connected(&self, peer: PeerIndex) -> bool {
+        peer == self.config.me || self.connected.contains(&peer)
+    }
+
     /// Returns the slot that contains `now`.
     pub fn slot_at(&self, now: Time) -> Slot {
         self.window.slot_at(now)

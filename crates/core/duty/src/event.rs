@@ -401,6 +401,20 @@ pub struct DutyReport {
     pub absent: Vec<PeerIndex>,
 }
 
+impl DutyReport {
+    /// Returns the absent peers that explain the outcome. If no node has signed, only those that are not connected do.
+    pub fn to_blame(&self, is_connected: impl Fn(PeerIndex) -> bool) -> Vec<PeerIndex> {
+        if !self.missed.is_none_or(Reason::peers_could_sign) {
+            return Vec::new();
+        }
+        self.absent
+            .iter()
+            .copied()
+            .filter(|peer| !self.participants.is_empty() || !is_connected(*peer))
+            .collect()
+    }
+}
+
 /// A summary of one duty across all validators that had it: how many completed it, why the others missed it, and which nodes signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {

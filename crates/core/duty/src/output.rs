@@ -294,6 +294,8 @@ pub enum Fetch {
         randao_reveal: SignatureBytes,
         /// Whether a builder block is acceptable.
         from_builders: bool,
+        /// Whether a peer speaks only Charon's protocol. A locally built block is then sent in full, and a large one may miss consensus.
+        has_old_peer: bool,
         /// Whether to strip the payload and blobs from the fetched block, so that consensus runs on the smaller blinded block. This node
         /// keeps the full block to publish it. See [`crate::chain::block_to_propose`].
         blind: bool,

@@ -49,6 +49,10 @@ struct Peer {
     status: Option<(Time, PeerStatus)>,
     /// Whether the peer supported Phalanx's own protocol, rather than only Charon's, before it last disconnected.
     was_fast: bool,
+    /// Whether the peer has ever sent a status.
+    has_sent_status: bool,
+    /// When the peer first voted or signed without a recent status.
+    active_without_status_at: Option<Time>,
     round_trips_ns: VecDeque<i64>,
 }
 
@@ -61,6 +65,13 @@ impl Peer {
     /// Whether the peer certainly speaks only Charon's protocol: it has sent no status, despite being connected long enough to send two.
     fn is_surely_old(&self, now: Time) -> bool {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
+    }
+
+    /// Whether to tell the operator that the peer runs Charon. A frozen Phalanx node is silent too, and its old votes may arrive before its
+    /// next status. So a peer that has run Phalanx must have been active without a status for a while.
+    fn is_proven_old(&self, now: Time) -> bool {
+        let is_active = self.active_without_status_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS));
+        self.is_surely_old(now) && (is_active || !self.has_sent_status)
     }
 
     /// Whether to treat the peer as speaking only Charon's protocol. That is assumed until the peer sends a Phalanx status message on the
@@ -117,6 +128,7 @@ impl Presence {
         };
         let is_new = !peer.status(now).is_some_and(is_same);
         peer.status = Some((now, status));
+        (peer.has_sent_status, peer.active_without_status_at) = (true, None);
         is_new
     }
 
@@ -128,11 +140,9 @@ impl Presence {
     /// This matters if a last status from the old Phalanx process arrives after Charon has connected. Charon would otherwise pass for a
     /// silent Phalanx node for the rest of the connection.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
-        if let Some(peer) = self.peers.get_mut(&peer)
-            && peer.status.is_some()
-            && peer.status(now).is_none()
-        {
-            peer.status = None;
+        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.status(now).is_none()) else { return };
+        peer.active_without_status_at.get_or_insert(now);
+        if peer.status.take().is_some() {
             peer.was_fast = false;
         }
     }
@@ -194,7 +204,7 @@ impl Presence {
     /// Returns the peers that certainly speak only Charon's protocol. They have been connected for at least `SILENCE_MS` without sending
     /// the status message that Phalanx nodes send every second.
     pub(crate) fn surely_old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
-        self.those(move |peer| peer.is_surely_old(now))
+        self.those(move |peer| peer.is_proven_old(now))
     }
 
     /// Returns the peers that report that their validator client cannot sign blinded blocks. A consensus leader must then propose its block
@@ -350,6 +360,17 @@ mod tests {
         presence.disconnect(PEER, at(0));
         presence.connect(PEER, at(1_000));
         assert_eq!([3_499, 3_500].map(|ms| presence.old(at(ms)).count()), [0, 1]);
+    }
+
+    #[test]
+    fn a_silent_phalanx_peer_is_reported_as_charon_only_once_it_keeps_voting_without_statuses() {
+        let mut presence = with_statuses(3);
+        presence.disconnect(PEER, at(0));
+        presence.connect(PEER, at(1_000));
+        assert_eq!(presence.surely_old(at(60_000)).count(), 0);
+
+        presence.note_activity(PEER, at(60_000));
+        assert_eq!([62_499, 62_500].map(|ms| presence.surely_old(at(ms)).count()), [0, 1]);
     }
 
     #[test]

@@ -73,6 +73,7 @@ pub(crate) struct SearchProgress {
 struct Searched {
     since: Slot,
     head: Root,
+    head_slot: Slot,
     /// No block up to this slot is unread.
     until: Slot,
     /// The slot of the latest request that found the beacon node's head up to date.
@@ -133,6 +134,7 @@ impl SearchProgress {
         self.searched = Some(Searched {
             since: result.since,
             head: result.head,
+            head_slot: result.head_slot,
             until: if missing_blocks == 0 { result.head_slot.max(previous_slot) } else { result.head_slot },
             current_in: if missing_blocks <= LAG_SLOTS { Some(requested_in) } else { was_current_in },
         });
@@ -147,6 +149,10 @@ impl SearchProgress {
     /// Whether every attestation duty of the epoch has been searched for, up to the first block of the next epoch.
     pub(crate) fn covers(&self, epoch: Epoch, spec: &Spec) -> bool {
         let (first, end) = (spec.first_slot(epoch), spec.first_slot(Epoch(epoch.0.saturating_add(1))));
-        self.searched.is_some_and(|searched| searched.since <= first && searched.until >= end)
+        // If that block's slot is the cluster's own and empty, the epoch's last attestations are in the next block. Two empty slots of its
+        // own show that no other client proposes.
+        self.searched.is_some_and(|searched| {
+            searched.since <= first && (searched.head_slot >= end || searched.until > end)
+        })
     }
 }

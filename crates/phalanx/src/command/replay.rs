@@ -123,7 +123,7 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
     for output in step.outputs {
         if let Output::Event(EngineEvent::Over(report)) = output {
             if filter.duty.is_none_or(|duty| duty == report.duty) && report.missed.is_some() {
-                lines.push(missed_duty(report));
+                lines.push(missed_duty(&step.as_logged(report)));
             }
         } else if !filter.missed
             && let Some(line) = line(output, step.is_fast)

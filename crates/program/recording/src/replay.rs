@@ -9,8 +9,8 @@ use cluster::{GroupKey, Lock, NodePublicKey};
 use diagnosis::beacon_nodes;
 use diagnosis::protocol::is_fast;
 use duty::{
-    BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, EngineEvent, Input, JobId, Output,
-    PeerMessage, PeerStatus, Sighting, Time, ValidatorConfig,
+    BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, DutyReport, Engine, EngineEvent, Input, JobId,
+    Output, PeerMessage, PeerStatus, Sighting, Time, ValidatorConfig,
 };
 use eth::{Address, PublicKeyBytes, Root, Spec};
 use qbft::PeerIndex;
@@ -73,6 +73,14 @@ pub struct Step<'a> {
     pub is_fast: bool,
     /// The chain's configuration.
     pub spec: &'a Spec,
+    engine: &'a Engine,
+}
+
+impl Step<'_> {
+    /// Returns the report with only those absent peers that the node's log has named.
+    pub fn as_logged(&self, report: &DutyReport) -> DutyReport {
+        DutyReport { absent: report.to_blame(|peer| self.engine.is_connected(peer)), ..report.clone() }
+    }
 }
 
 /// Returns the recordings in the directory `path`, oldest first, or just `path` if it is a file.
@@ -252,6 +260,7 @@ impl Actor {
             is_routine,
             is_fast: self.is_fast,
             spec: &self.spec,
+            engine: &self.engine,
         });
         Ok(())
     }

@@ -177,6 +177,8 @@ pub fn log(
                 "Doppelganger check ended early: the cluster is already signing"
             );
         }
+        // The duty's outcome says so too.
+        EngineEvent::SigningRefused { rejection: Rejection::DoppelgangerCheck, .. } => {}
         EngineEvent::SigningRefused { duty, key, rejection } => {
             let key = key.map(|key| key.to_string());
             let code = rejection.code();
@@ -207,14 +209,7 @@ pub fn log(
             tracing::trace!(target: LOG_TARGET, topic = "tracker", %duty, %key, "Duty expected")
         }
         EngineEvent::Over(report) => {
-            let absent: Vec<String> = if report.missed.is_none_or(Reason::peers_could_sign) {
-                // If no node has signed, a missing signature blames nobody. Only the nodes that are away then explain the loss.
-                let is_to_blame =
-                    |peer: &&PeerIndex| !report.participants.is_empty() || !is_connected(**peer);
-                report.absent.iter().filter(is_to_blame).map(|peer| peer_name(*peer)).collect()
-            } else {
-                Vec::new()
-            };
+            let absent: Vec<String> = report.to_blame(is_connected).into_iter().map(&peer_name).collect();
             let has_failed = report.missed == Some(Reason::LeaderDidNotPublish);
             let leader =
                 if has_failed { status.lock().history.leader_of_block(report.duty.slot) } else { None };
@@ -266,6 +261,10 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
         Some(Reason::StartedLate) => {
             let reason = Reason::StartedLate.code();
             tracing::info!(target: LOG_TARGET, topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
+        }
+        Some(reason) if *rejection == Some(Rejection::DoppelgangerCheck) => {
+            let (reason, code) = (reason.code(), Rejection::DoppelgangerCheck.code());
+            tracing::info!(target: LOG_TARGET, topic = "tracker", %duty, %key, reason, code, "Duty skipped during the doppelganger check");
         }
         Some(reason) => {
             let step = reason.step().name();

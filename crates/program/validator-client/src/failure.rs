@@ -70,12 +70,14 @@ impl Failure {
         }
     }
 
-    /// Whether the failure deserves a warning. Returns false for a slashed validator and for a shutdown, because the node already logs
-    /// those once for all duties.
+    /// Whether the failure deserves a warning. The node itself already logs a slashed validator, a shutdown, the brake, and a refusal by
+    /// slashing protection.
     pub(crate) fn is_noteworthy(&self) -> bool {
         match self {
             Failure::Ledger(Rejection::ValidatorSlashed) => false,
-            Failure::Node(error) => error.reason != STOPPING,
+            Failure::Node(error) => {
+                ![STOPPING, Reason::Brake.code(), Reason::LedgerRefused.code()].contains(&error.reason)
+            }
             _ => true,
         }
     }

@@ -59,7 +59,9 @@ fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let consequence = if nodes.are_too_few() {
         "The cluster cannot sign without that node."
-    } else if nodes.able + nodes.starting == facts.needed {
+    } else if nodes.able < facts.needed {
+        "The cluster cannot sign until that node is back, or enough others have finished starting."
+    } else if nodes.able == facts.needed {
         "One more failure will stop the cluster."
     } else {
         "The cluster has less fault tolerance."

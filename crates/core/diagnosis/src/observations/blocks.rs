@@ -2,7 +2,7 @@
 
 use duty::beacon_nodes::Condition;
 use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
-use eth::{Slot, Spec};
+use eth::{Fork, Proposal, Slot, Spec};
 
 use super::Observations;
 use crate::attempts::{Component, Fault, FeeLoss, LostBids, Work};
@@ -30,6 +30,12 @@ impl Observations {
                 ..Build::default()
             });
         });
+    }
+
+    /// Records that the cluster has signed this block.
+    pub fn note_signed_block(&mut self, duty: Duty, block: &Proposal, now: Time, spec: &Spec) {
+        let needs_relay = block.blinded() && block.fork() < Fork::Gloas;
+        self.history.step(duty, now, spec, |steps, _| steps.needs_relay = needs_relay);
     }
 
     pub(super) fn note_built(

@@ -99,7 +99,11 @@ impl Observations {
             EngineEvent::DoppelgangerFound { .. } if !self.is_restored => {
                 self.note_risk_until(Risk::OtherClient, end)
             }
-            EngineEvent::DoppelgangerCheckEnded(_) => self.note_risk(Risk::OtherClient, false),
+            EngineEvent::DoppelgangerCheckEnded(_) => {
+                self.check_passed_in = Some(spec.slot_at_ns(now.0));
+                self.note_risk(Risk::OtherClient, false);
+            }
+            EngineEvent::ValidatorsChecked { .. } => self.check_passed_in = Some(spec.slot_at_ns(now.0)),
             EngineEvent::Fault { peer, why: DutyFault::WrongPartial, .. } => {
                 self.note_risk_until(Risk::WrongSignatures(peer.0.into()), end);
             }

@@ -312,3 +312,30 @@ fn a_missing_builder_setting_is_reported_once_and_is_not_over_while_peers_are_un
     assert!(!is_over(&Facts { lacks_builder_setting: None, ..healthy(4) }));
     assert!(is_over(&Facts { lacks_builder_setting: Some(false), ..healthy(4) }));
 }
+
+#[test]
+fn a_builders_block_that_was_signed_but_is_not_on_chain_points_to_the_relay() {
+    use duty::{DutyKind, Reason};
+
+    for (needs_relay, reason, is_left_out, names_relay) in [
+        (true, Some(Reason::PublicationFailed), false, true),
+        (true, None, true, true),
+        (true, Some(Reason::PartialsMissing), false, false),
+        (false, Some(Reason::PublicationFailed), false, false),
+    ] {
+        let tally = crate::facts::Tally { needs_relay, reason, is_left_out, ..crate::samples::tally(8, 0) };
+        let cause = crate::losses::cause(&tally, DutyKind::Proposer).expect("a cause");
+        assert_eq!(cause.contains("builder's block") && cause.contains("MEV-boost"), names_relay, "{cause}");
+    }
+}
+
+#[test]
+fn a_cluster_that_waits_for_a_starting_node_is_not_said_to_survive_another_failure() {
+    let mut facts = healthy(4);
+    facts.nodes[3].is_connected = false;
+    facts.wait = Some(crate::facts::Wait::OtherClient);
+
+    let verdict = diagnose(&facts);
+    let offline = verdict.problems.iter().find(|finding| finding.key == Subject::Peer(3)).expect("a finding");
+    assert!(offline.consequence.starts_with("The cluster cannot sign until"), "{offline:?}");
+}

@@ -147,7 +147,7 @@ impl Engine {
         }
     }
 
-    fn is_agreeing(&self, duty: Duty) -> bool {
+    pub(super) fn is_agreeing(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(DutyState::is_agreeing)
     }
 

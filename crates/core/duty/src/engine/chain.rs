@@ -116,7 +116,7 @@ impl Engine {
     }
 
     pub(super) fn fetch_request(&self, duty: Duty) -> Option<Output> {
-        let what = steps(duty.kind).fetch(self.view(), duty.slot)?;
+        let what = self.what_to_fetch(duty)?;
         Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
 

@@ -9,8 +9,11 @@ use slashing::Rejection;
 
 use super::Engine;
 use crate::doppelganger::{DoppelgangerCheck, is_sign_of_life};
+use crate::kinds::steps;
 use crate::missed::MissCause;
-use crate::{DoppelgangerEnd, Duty, EngineEvent, Liveness, Marker, Output, PartialSet, Reason};
+use crate::{
+    DoppelgangerEnd, Duty, DutyKind, EngineEvent, Fetch, Liveness, Marker, Output, PartialSet, Reason,
+};
 
 impl Engine {
     /// Sets whether the node was restored from a backup. This affects only a running doppelganger check, which then holds back all
@@ -51,6 +54,22 @@ impl Engine {
     /// Returns the doppelganger check, if it keeps this node from signing for the validator.
     pub(super) fn check_holding(&self, key: &GroupKey) -> Option<&DoppelgangerCheck> {
         self.doppelganger.as_ref().filter(|check| check.holds(key))
+    }
+
+    /// Returns what to request from the beacon node for the duty.
+    ///
+    /// No block is requested that the doppelganger check would refuse. The previous client may share the beacon node, and Prysm drops the
+    /// slot's attestations when it builds a block late, which would hide that client.
+    pub(super) fn what_to_fetch(&self, duty: Duty) -> Option<Fetch> {
+        steps(duty.kind).fetch(self.view(), duty.slot).filter(|what| match what {
+            Fetch::Block { key, .. } => !self.is_refused_by_check(key),
+            _ => true,
+        })
+    }
+
+    /// Whether the validator's check will outlast a duty, because no signatures of peers are likely to end it.
+    pub(super) fn is_refused_by_check(&self, key: &GroupKey) -> bool {
+        self.check_holding(key).is_some_and(|check| !check.is_restored() && !check.has_signing_peers())
     }
 
     /// Returns the doppelganger check as the cause of a missed duty, if the check held back the validator's signature.
@@ -161,6 +180,11 @@ impl Engine {
         self.doppelganger_ended = Some((self.window.slot_at(self.now), reason));
         if self.has_withheld {
             self.retry_withheld_permits(out);
+        }
+
+        let proposal = Duty::new(self.slot_at(self.now), DutyKind::Proposer);
+        if self.is_agreeing(proposal) && self.agreement(proposal).own.value.is_none() {
+            self.fetch_own_value(proposal, out);
         }
     }
 }

@@ -10,7 +10,6 @@ use super::Engine;
 use crate::agreement::FanOut;
 use crate::beacon_nodes::Checkpoints;
 use crate::chain::{BIDS_TIMEOUT_MS, Candidate, GRACE_MS, best_block};
-use crate::kinds::steps;
 use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
@@ -127,7 +126,7 @@ impl Engine {
 
     fn fetch_from_each(&mut self, duty: Duty, sources: Vec<BeaconNodeId>, out: &mut Vec<Output>) {
         let now = self.now;
-        let what = steps(duty.kind).fetch(self.view(), duty.slot);
+        let what = self.what_to_fetch(duty);
         for source in sources {
             let head = self.beacon.local.head(source).copied();
             let fan_out = &mut self.agreement(duty).own.fan_out;

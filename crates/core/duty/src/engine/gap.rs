@@ -46,7 +46,7 @@ impl Engine {
 
         // A node that returns to a working cluster waits for a moment too. So a wait is reported only once it has cost a duty.
         let reported = wait.filter(|_| self.own_messages.has_withheld_before(slot));
-        if reported != self.gap_wait {
+        if reported != self.gap_wait && !self.brake.is_engaged() {
             self.gap_wait = reported;
             out.push(Output::Event(EngineEvent::GapWait(reported)));
         }

@@ -24,6 +24,8 @@ impl Engine {
         for (assignment, _) in state.expected().filter(|(_, done)| !done) {
             let cause = if slashed.contains(&assignment.key) {
                 Reason::ValidatorSlashed.into()
+            } else if duty.kind == DutyKind::Proposer && self.is_refused_by_check(&assignment.key) {
+                self.refusal_of_check(&assignment.key)
             } else {
                 miss_cause(duty, Some(assignment), Some(state), self.progress(duty, state, assignment))
             };

@@ -53,7 +53,8 @@ impl Steps for Proposer {
             && !view.config.rules.needs_full_blocks
             && view.presence.allows_fast(view.now)
             && view.presence.needing_full_blocks(view.now).next().is_none();
-        Some(Fetch::Block { key, randao_reveal, from_builders, blind })
+        let has_old_peer = view.presence.surely_old(view.now).next().is_some();
+        Some(Fetch::Block { key, randao_reveal, from_builders, has_old_peer, blind })
     }
 
     fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {

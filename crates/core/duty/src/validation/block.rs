@@ -13,6 +13,10 @@ use crate::{BlockPosition, BlockStatus, FetchInfo, HeadPayload, ProposerSlot, Re
 /// a smaller amount.
 const WORTH_A_ROUND_GWEI: u64 = 10_000_000;
 
+/// By how much a block may pay less than this node's own bid, if that is more than `WORTH_A_ROUND_GWEI`. Honest beacon nodes get their bids
+/// at slightly different times.
+const BID_TOLERANCE_PERCENT: u64 = 10;
+
 /// The local state against which a leader's block is validated.
 pub(crate) struct ProposerView<'a> {
     pub(crate) slot: Slot,
@@ -160,15 +164,40 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
 /// - It would orphan too many blocks of the local chain (`is_stale`).
 /// - From Gloas on, it does not build on its parent's execution payload although it could (`parent_payload`).
 /// - It pays the proposer too little, such as under half of what the local block pays (`payment`).
+/// - It cannot prove that it pays nearly as much as this node's own bid (`proven_payment`).
 fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_stale(proposal, view) {
         return Validity::Refuse(Reason::StaleParent);
     }
     let of_payment = if is_payment_validated(view) { payment(proposal, view) } else { Validity::Accept };
-    match (parent_payload(proposal, view), of_payment) {
-        // A rejection frees the round for the next leader, so it does not wait for the other rule.
-        (Validity::Accept, _) | (Validity::Wait(_), Validity::Refuse(_)) => of_payment,
-        (of_parent_payload, _) => of_parent_payload,
+    both(parent_payload(proposal, view), both(of_payment, proven_payment(view)))
+}
+
+/// Combines two rules. A rejection frees the round for the next leader, so it does not wait for the other rule.
+fn both(first: Validity, second: Validity) -> Validity {
+    match (first, second) {
+        (Validity::Accept, _) | (Validity::Wait(_), Validity::Refuse(_)) => second,
+        _ => first,
+    }
+}
+
+/// Checks that the block provably pays nearly as much as this node's own bid (Gloas). A self-built payload proves nothing, so a leader
+/// could use one to keep the fees.
+///
+/// A rejection is cheap, because this node can then propose its better block. The rule ends with round 1's timer, so that it costs no block.
+fn proven_payment(view: &ProposerView<'_>) -> Validity {
+    if view.fork < Fork::Gloas || !view.takes_builders || !view.is_first_round {
+        return Validity::Accept;
+    }
+
+    match view.alternative {
+        Alternative::Awaited if !view.is_seconded => Validity::Wait(Reason::OwnViewMissing),
+        Alternative::Built(OwnBlock { has_bid: true, pays_gwei: Some(own), .. }) => {
+            let tolerance = (own / 100 * BID_TOLERANCE_PERCENT).max(WORTH_A_ROUND_GWEI);
+            let is_enough = view.bid_gwei.unwrap_or(0) >= own.saturating_sub(tolerance);
+            if is_enough { Validity::Accept } else { Validity::Refuse(Reason::PaysTooLittle) }
+        }
+        _ => Validity::Accept,
     }
 }
 

@@ -151,3 +151,21 @@ fn the_sync_committee_misses_its_slots_with_an_optimistic_head_for_that() {
     let (silent, optimistic) = (Reason::ValidatorClientSilent, Reason::HeadOptimistic);
     assert_eq!(reasons, [silent, optimistic, optimistic, silent]);
 }
+
+#[test]
+fn if_nobody_has_signed_only_disconnected_peers_are_to_blame() {
+    let peers = |numbers: &[u8]| numbers.iter().copied().map(qbft::PeerIndex).collect::<Vec<_>>();
+    let mut report = duty::DutyReport {
+        duty: sim::world::proposing(9),
+        key: sim::world::fake::key(0),
+        missed: Some(Reason::Undecided),
+        rejection: None,
+        participants: Vec::new(),
+        absent: peers(&[0, 1, 2, 3]),
+    };
+    assert_eq!(report.to_blame(|peer| peer.0 < 2), peers(&[2, 3]));
+
+    (report.participants, report.absent) =
+        (vec![bls::ShareIndex::new(1).expect("not zero")], peers(&[1, 2, 3]));
+    assert_eq!(report.to_blame(|peer| peer.0 < 2), peers(&[1, 2, 3]));
+}

@@ -167,6 +167,43 @@ fn no_epoch_is_quiet_unless_its_blocks_were_searched_up_to_its_end() {
 }
 
 #[test]
+fn an_empty_slot_of_the_cluster_does_not_complete_the_search_of_the_epoch_before() {
+    let mut node = checking();
+    node.at(25, 0);
+    node.resolve(3);
+    assert!(node.chain.proposer(Slot(24)).is_some());
+
+    let mut is_assessed_after = |slot, head_slot| {
+        let mut outputs = node.at(slot, 0);
+        let result = SearchResult {
+            since: Slot(8),
+            head: Root::ZERO,
+            head_slot: Slot(head_slot),
+            attestations: Vec::new(),
+        };
+        outputs.0.extend(node.step(Input::BlocksSearched(Some(result))).0);
+        outputs.0.iter().any(|output| matches!(output, Output::CheckLiveness(Epoch(2))))
+    };
+    assert!(!is_assessed_after(25, 23) && !is_assessed_after(25, 23));
+    assert!(is_assessed_after(26, 25));
+}
+
+#[test]
+fn no_block_is_built_for_a_validator_that_is_still_checked() {
+    let split_keys = Some(SplitKeys { quiet_epochs: 2, other_client_until: None });
+    let mut world = World::new(Settings { split_keys, propose_every: 1, ..Settings::default() });
+    world.run_until_slot(32);
+
+    let is_built = |slot| world.decided_in(0, proposing(slot)).is_some();
+    assert!(!(0..24).any(is_built) && (27..32).all(is_built));
+    let mut causes = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
+        EngineEvent::Over(report) if report.duty == proposing(12) => report.rejection.as_ref(),
+        _ => None,
+    });
+    assert_eq!(causes.next().map(|rejection| rejection.code()), Some("keys_watched"));
+}
+
+#[test]
 fn a_queued_validator_needs_two_active_epochs_while_the_others_sign() {
     let mut node = checking();
     report_inactive(&mut node, 2, &[6]);

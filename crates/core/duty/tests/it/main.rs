@@ -48,6 +48,7 @@ mod names;
 mod node;
 mod order;
 mod outages;
+mod own_bids;
 mod parent_payloads;
 mod payload_votes;
 mod payloads;

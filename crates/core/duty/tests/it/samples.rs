@@ -177,7 +177,13 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
         DutyKind::Proposer => {
             let key = chain.proposer(slot).expect("one of ours proposes in every slot").key;
             let reveal = Signed::Randao { epoch: node.spec.epoch_of(slot) }.signing_root(&node.spec);
-            Fetch::Block { key, randao_reveal: group_sign(&key, reveal), from_builders: false, blind: false }
+            Fetch::Block {
+                key,
+                randao_reveal: group_sign(&key, reveal),
+                from_builders: false,
+                has_old_peer: false,
+                blind: false,
+            }
         }
         DutyKind::Aggregator => {
             let votes = agreed_value(node, Duty::new(slot, DutyKind::Attester), beacon)?;

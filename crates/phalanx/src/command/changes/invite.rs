@@ -71,7 +71,7 @@ impl<'a> Invited<'a> {
     ) -> anyhow::Result<Invited<'a>> {
         let approver = &flags.common.approver;
         ensure!(
-            !flags.common.yes,
+            flags.no_wait || !flags.common.yes,
             Explanation::new("--yes cannot approve an operator who has not joined yet")
                 .help("Use --no-wait now, then `phalanx approve` with --yes and --number")
         );

@@ -29,7 +29,7 @@ impl Causes {
         self.unrecorded += step.lost;
         for output in step.outputs {
             if let Output::Event(EngineEvent::Over(report)) = output {
-                self.add(report);
+                self.add(&step.as_logged(report));
             }
         }
     }

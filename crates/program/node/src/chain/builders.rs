@@ -50,18 +50,14 @@ impl Builders {
     /// Returns the Beacon API's `builder_boost_factor`: the weight of a builder's bid relative to the local payload, in percent. It is 0 if
     /// the node uses no builders.
     ///
-    /// Unless the operator has chosen a factor, these defaults apply:
-    ///
-    /// - Before Gloas, `u64::MAX`. Any bid wins, because bids come from relays that the operator chose.
-    /// - Before Gloas with `builder-api` unset, 100. Such a node uses builders because most of the cluster's operators have enabled them.
-    ///   Its own operator never agreed to accept a bid that pays less than the local payload.
-    /// - From Gloas on, 100. Anyone may bid, so a bid must pay more than the local payload.
-    pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
+    /// The default is 100, so the better block wins. The exception is a node with `builder-api` beside a Charon peer, before Gloas. There
+    /// any bid wins, because a large local block would miss consensus.
+    pub(super) fn boost_factor(&self, fork: Fork, has_old_peer: bool) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
             return 0;
         }
-        let default = if fork < Fork::Gloas && !self.follows_peers { u64::MAX } else { 100 };
+        let default = if fork < Fork::Gloas && has_old_peer && !self.follows_peers { u64::MAX } else { 100 };
         self.chosen_boost.unwrap_or(default)
     }
 }
@@ -179,15 +175,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn from_gloas_on_no_bid_beats_a_better_payload_unless_the_operator_says_so() {
-        for (are_wanted, chosen_boost, expected) in [
-            (false, None, [0, 0]),
-            (true, None, [u64::MAX, 100]),
-            (true, Some(90), [90, 90]),
-            (true, Some(0), [0, 0]),
+    fn no_bid_beats_a_better_payload_unless_the_operator_says_so_or_a_peer_is_charon() {
+        for (are_wanted, chosen_boost, has_old_peer, expected) in [
+            (false, None, true, [0, 0]),
+            (true, None, false, [100, 100]),
+            (true, None, true, [u64::MAX, 100]),
+            (true, Some(90), true, [90, 90]),
+            (true, Some(0), true, [0, 0]),
         ] {
             let builders = Builders { are_wanted: are_wanted.into(), chosen_boost, ..Builders::default() };
-            assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), expected);
+            assert_eq!(
+                [Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork, has_old_peer)),
+                expected
+            );
         }
     }
 
@@ -200,7 +200,10 @@ mod tests {
                 chosen_boost,
                 ..Builders::default()
             };
-            assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), [expected; 2]);
+            assert_eq!(
+                [Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork, true)),
+                [expected; 2]
+            );
         }
     }
 
@@ -210,6 +213,6 @@ mod tests {
             store::builders::from_url(&"https://a.example".parse().expect("a URL")).expect("it has a host");
         let builders = Builders::default();
         builders.list.send_replace(BuilderList { timestamp: 1, builders: vec![builder] });
-        assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), [0, 100]);
+        assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork, true)), [0, 100]);
     }
 }

@@ -47,8 +47,11 @@ impl ChainClient {
                     Some(Content::Attester(set.collect()))
                 })
             }
-            Fetch::Block { key, randao_reveal, from_builders, blind } => {
-                let production = self.fetch_block(&client, slot, key, randao_reveal, from_builders);
+            Fetch::Block { key, randao_reveal, from_builders, has_old_peer, blind } => {
+                let ChainConfig { builders, spec, .. } = &*self.config;
+                let fork = spec.fork_at(spec.epoch_of(slot));
+                let boost = if from_builders { builders.boost_factor(fork, has_old_peer) } else { 0 };
+                let production = self.fetch_block(&client, slot, key, randao_reveal, boost);
                 let (produced, committed_by_parent) =
                     self.with_parents_payload(&client, slot, head.as_ref(), production).await;
                 produced.map(|produced| {
@@ -163,13 +166,11 @@ impl ChainClient {
         slot: Slot,
         key: GroupKey,
         randao_reveal: eth::SignatureBytes,
-        from_builders: bool,
+        boost: u64,
     ) -> Result<ProducedBlock, beacon::Error> {
-        let ChainConfig { graffiti, builders, spec, .. } = &*self.config;
+        let ChainConfig { graffiti, spec, .. } = &*self.config;
         let graffiti = graffiti.get(&key).copied();
-        let fork = spec.fork_at(spec.epoch_of(slot));
-        let boost = if from_builders { builders.boost_factor(fork) } else { 0 };
-        if fork < Fork::Gloas {
+        if spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas {
             client.produce_block(spec.preset, slot, randao_reveal, graffiti, boost).await
         } else {
             self.produce_gloas_block(client, slot, randao_reveal, graffiti, boost).await

@@ -59,6 +59,8 @@ impl ChainClient {
         for position in self.synced_since(slot) {
             match self.search_at(&self.config.client.at(position), search).await {
                 Ok(result) => {
+                    let (since, slot, count) = (result.since, result.head_slot, result.attestations.len());
+                    tracing::debug!(topic = "ledger", %since, %slot, count, "Searched blocks for attestations");
                     self.state.search.lock().failures = 0;
                     self.config.status.note_degradation(Degradation::BlockSearch, None);
                     return Some(result);

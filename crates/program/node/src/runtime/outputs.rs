@@ -76,6 +76,12 @@ impl Runtime {
             }
             Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
             Output::Publish { duty, assignments, what } => {
+                if let duty::Publication::Block(block) = &what {
+                    let (now, spec) = (self.parts.clock.now(), &self.parts.spec);
+                    self.parts
+                        .status
+                        .update(|state| state.note_signed_block(duty, block.proposal(), now, spec));
+                }
                 let until = self.expiry(duty);
                 let inputs = self.result_sender.clone();
                 self.tasks.spawn(self.parts.chain.clone().publish(duty, assignments, what, until, inputs));

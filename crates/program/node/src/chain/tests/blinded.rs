@@ -36,8 +36,13 @@ async fn a_blinded_value_leaves_payload_and_blobs_with_this_node() {
         .route("/eth/v3/validator/blocks/5", get((headers, contents.to_ssz())));
     let chain = chain_at(routes).await;
     for blind in [true, false] {
-        let what =
-            Fetch::Block { key: KEYS[0], randao_reveal: SignatureBytes::ZERO, from_builders: false, blind };
+        let what = Fetch::Block {
+            key: KEYS[0],
+            randao_reveal: SignatureBytes::ZERO,
+            from_builders: false,
+            has_old_peer: false,
+            blind,
+        };
         let fetched = chain.clone().fetch(Duty::new(Slot(5), DutyKind::Proposer), what, None, None).await;
         let Input::Fetched { value, info, .. } = fetched else { panic!("{fetched:?}") };
         let Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };

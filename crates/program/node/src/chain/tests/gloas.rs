@@ -65,6 +65,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
         key: KEYS[0],
         randao_reveal: SignatureBytes::ZERO,
         from_builders: false,
+        has_old_peer: false,
         blind: false,
     };
     let proposing = Duty { slot: Slot(5), kind: DutyKind::Proposer };

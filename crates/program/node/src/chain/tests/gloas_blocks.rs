@@ -88,6 +88,7 @@ async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
             key: KEYS[0],
             randao_reveal: SignatureBytes::ZERO,
             from_builders: true,
+            has_old_peer: false,
             blind: false,
         };
         let proposing = Duty { slot: SLOT, kind: DutyKind::Proposer };

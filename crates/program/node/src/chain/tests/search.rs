@@ -162,3 +162,15 @@ async fn only_a_message_that_the_validator_has_really_signed_is_verified() {
         );
     }
 }
+
+#[tokio::test]
+#[ignore = "waits for slots"]
+async fn the_block_in_a_decided_slot_is_reported_although_the_cluster_has_published_nothing() {
+    let chain = chain_without("nothing".to_owned()).await;
+    let (inputs, mut reported) = mpsc::channel(8);
+    chain.state.engine.get_or_init(|| inputs);
+
+    tokio::spawn(chain.watch_decided_slot(Slot(17)));
+    let Some(Input::Sighted(sighting)) = reported.recv().await else { panic!("a sighting") };
+    assert_eq!(sighting, Sighting::Block { slot: Slot(17), root: header(4).root() });
+}

@@ -280,6 +280,7 @@ async fn a_block_value_that_is_too_large_to_be_true_is_no_value() {
         key: KEYS[0],
         randao_reveal: eth::SignatureBytes::ZERO,
         from_builders: false,
+        has_old_peer: false,
         blind: false,
     };
     let chain = chain_over([&building.await], 0);

@@ -342,6 +342,9 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
             topic = "change",
             "Too few other nodes can sign, so this node will load the new validators at {time}"
         );
+    } else if matches!(current, Waiting::Restart(_)) && !context.is_sandboxed() {
+        // This follows a plain restore too.
+        tracing::info!(topic = "change", text = waiting_text(context, current), "Restart scheduled");
     } else {
         tracing::info!(topic = "change", text = waiting_text(context, current), "Cluster change in progress");
     }
