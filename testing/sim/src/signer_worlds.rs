@@ -69,6 +69,7 @@ fn print_summary(kind: Kind, outcomes: &[Outcome]) {
         (Difference::Unsearched, "waited for a beacon node that serves no blocks"),
         (Difference::Misled, "waited for attestations that a beacon node had made up"),
         (Difference::Forgotten, "waited for attestations that a restored ledger lacked"),
+        (Difference::Outnumbered, "waited for peers while more than f nodes were faulty"),
     ] {
         let count: u64 = outcomes.iter().filter_map(|outcome| outcome.counts.get(&difference)).sum();
         println!("{count:>8} duties {text}");

@@ -37,6 +37,8 @@ pub enum Difference {
     Misled,
     /// It waited for attestations whose signers have lost their records, or are gone.
     Forgotten,
+    /// A returning node waited because more than f nodes were faulty, so that fewer than f + 1 of its peers were signing.
+    Outnumbered,
 }
 
 /// What a pair of worlds has shown.
@@ -76,7 +78,7 @@ pub fn compare(script: &Script) -> Result<Outcome, String> {
     outcome.counts.insert(Difference::None, completed - lost.len() as u64);
     let mut count = |difference| *outcome.counts.entry(difference).or_default() += 1;
 
-    lost.retain(|(duty, _)| new.listed_wait(script, duty.slot).map(&mut count).is_none());
+    lost.retain(|(duty, _)| new.listed_wait(script, *duty).map(&mut count).is_none());
     for stream in (1..STREAMS).take_while(|_| !lost.is_empty()).collect::<Vec<_>>() {
         let (old, new) = pair(stream)?;
         let by_chance =
@@ -190,8 +192,13 @@ impl Finished {
         Ok(())
     }
 
-    /// Returns the documented wait that has kept a node from signing in the slot, if any.
-    fn listed_wait(&self, script: &Script, slot: Slot) -> Option<Difference> {
+    /// Returns the documented wait that has kept a node from signing the duty, if any. An attestation can be signed for an epoch.
+    fn listed_wait(&self, script: &Script, duty: Duty) -> Option<Difference> {
+        let lifetime = if duty.kind == DutyKind::Attester { SLOTS_PER_EPOCH } else { 0 };
+        (duty.slot.0..=duty.slot.0 + lifetime).find_map(|slot| self.listed_wait_in(script, Slot(slot)))
+    }
+
+    fn listed_wait_in(&self, script: &Script, slot: Slot) -> Option<Difference> {
         let is_recent = |reading: BlockReading, epochs: u64, node: usize| {
             let earliest = (slot.0 / SLOTS_PER_EPOCH).saturating_sub(epochs) * SLOTS_PER_EPOCH;
             (earliest..=slot.0).any(|slot| script.block_reading(node, slot) == reading)
@@ -210,7 +217,8 @@ impl Finished {
             {
                 Some(Difference::Misled)
             }
-            _ => has_forgotten.then_some(Difference::Forgotten),
+            _ if has_forgotten => Some(Difference::Forgotten),
+            _ => script.exceeds_faults_with_liars(slot.0).then_some(Difference::Outnumbered),
         })
     }
 }

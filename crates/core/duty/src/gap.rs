@@ -76,6 +76,10 @@ impl GapCheck {
         *latest = epoch.max(*latest);
     }
 
+    pub(crate) fn are_peers_signing_in(&self, epoch: Epoch) -> bool {
+        self.signing_peers.values().filter(|signed| **signed == epoch).count() > self.faults
+    }
+
     pub(crate) fn note_on_chain(&mut self, epoch: Epoch) {
         self.last_on_chain = self.last_on_chain.max(Some(epoch));
     }
@@ -103,7 +107,9 @@ impl GapCheck {
             return None;
         }
 
+        // The node's own last attestation must not hold back a late duty, which it could have signed on time without a check.
         if let Some(epoch) = self.last_on_chain
+            && self.last_on_chain > self.last_attested
             && duty_epoch < end_of_grace(epoch)
         {
             return Some(GapWait::Attested { epoch, until: end_of_grace(epoch) });

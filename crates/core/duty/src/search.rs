@@ -3,9 +3,11 @@
 //!
 //! The first request looks back to the start of the previous epoch. Each later request reads only the blocks that are new.
 
+use std::collections::BTreeSet;
+
 use eth::{AttestationData, Epoch, Root, Slot, Spec, ValidatorIndex};
 
-/// How many of the latest slots with duties the gap check looks back at. On mainnet, each costs a few hundred kilobytes of committees.
+/// How many slots with duties the gap check looks back at. On mainnet, each costs a few hundred kilobytes of committees.
 const SAMPLED_DUTIES: usize = 8;
 
 /// No rule waits for the blocks of the last so many slots, which may be late or missing.
@@ -18,14 +20,30 @@ pub struct BlockSearch {
     pub since: Slot,
     /// The head of the previous search. That block and its ancestors need not be read again.
     pub after: Option<Root>,
-    /// If set, only so many of the latest slots in which the cluster's validators had to attest are wanted.
+    /// If set, only so many of the slots in which the cluster's validators had to attest are wanted.
     pub sample: Option<usize>,
+}
+
+impl BlockSearch {
+    /// Selects the wanted slots among those with duties. Also returns the slot from which on none is left out.
+    ///
+    /// A sample is spread evenly from the first slot to the last. A signer that stopped an epoch ago may return without a check, so its
+    /// early attestations matter as much as recent ones.
+    pub fn select(&self, duty_slots: BTreeSet<Slot>) -> (BTreeSet<Slot>, Slot) {
+        let Some(count) = self.sample.filter(|count| *count < duty_slots.len()) else {
+            return (duty_slots, self.since);
+        };
+
+        let latest_first: Vec<Slot> = duty_slots.into_iter().rev().collect();
+        let (span, steps) = (latest_first.len() - 1, count.saturating_sub(1).max(1));
+        ((0..count).map(|step| latest_first[step * span / steps]).collect(), latest_first[0])
+    }
 }
 
 /// The result of a complete [`BlockSearch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchResult {
-    /// The first slot whose attestations were searched for. A sample makes it later than requested.
+    /// The slot from which on all attestations were searched for. A sample makes it later than requested.
     pub since: Slot,
     /// The block at which the search started.
     pub head: Root,
@@ -154,5 +172,23 @@ impl SearchProgress {
         self.searched.is_some_and(|searched| {
             searched.since <= first && (searched.head_slot >= end || searched.until > end)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sample_spans_all_duties_and_covers_no_earlier_epoch() {
+        let slots = |slots: &[u64]| slots.iter().copied().map(Slot).collect::<BTreeSet<_>>();
+        let select = |sample, duties: &[u64]| {
+            BlockSearch { since: Slot(32), after: None, sample }.select(slots(duties))
+        };
+        let every_slot = Vec::from_iter(32..96);
+
+        assert_eq!(select(Some(8), &every_slot), (slots(&[32, 41, 50, 59, 68, 77, 86, 95]), Slot(95)));
+        assert_eq!(select(Some(8), &[40, 70]), (slots(&[40, 70]), Slot(32)));
+        assert_eq!(select(None, &every_slot), (slots(&every_slot), Slot(32)));
     }
 }

@@ -47,6 +47,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
             .help(
                 "Permanently stop any other client that has these keys, let the node run until every validator has attested, then change the cluster"
             )
+            .help("If a validator is not active yet, use `phalanx suggest` instead, which keeps its check")
     );
     anyhow::ensure!(
         is_begun || !store::ledger_setup::awaits_doppelganger_check(&common.node.data())?,

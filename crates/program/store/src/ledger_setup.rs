@@ -33,8 +33,8 @@ use declaration::Declaration;
 pub(crate) use markers::write_doppelganger_marker;
 pub use markers::{
     awaits_doppelganger_check, begin_doppelganger_check, begin_doppelganger_check_at_import,
-    declare_after_charon, needs_doppelganger_check, remove_charon_marker, remove_doppelganger_marker,
-    trace_of_phalanx, unchecked_validators, write_unchecked_validators,
+    declare_after_charon, is_checking_any, needs_doppelganger_check, remove_charon_marker,
+    remove_doppelganger_marker, trace_of_phalanx, unchecked_validators, write_unchecked_validators,
 };
 
 /// Checks that the node has a ledger (its slashing protection database), or a readable EIP-3076 signing history from which to create one.

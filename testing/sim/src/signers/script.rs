@@ -87,6 +87,25 @@ impl Script {
         changes.max_by_key(|(at, _)| *at).map_or(BlockReading::Right, |(_, reading)| reading)
     }
 
+    /// Whether f nodes lie in the slot, while another one is down or loses messages.
+    pub(super) fn exceeds_faults_with_liars(&self, slot: u64) -> bool {
+        let latest = |node: usize, wanted: fn(&Fault) -> bool| {
+            let times = self.actions.iter().filter_map(|(at, action)| match action {
+                Action::Fault(of, fault) if *of == node && *at <= slot && wanted(fault) => Some(*at),
+                _ => None,
+            });
+            times.max()
+        };
+        let lies = |node: usize| latest(node, |fault| matches!(fault, Fault::Corrupt(_))).is_some();
+        let fails = |node: usize| {
+            latest(node, |fault| *fault == Fault::Crash) > latest(node, |fault| *fault == Fault::Start)
+                || latest(node, |fault| *fault == Fault::OneWayLoss).is_some()
+        };
+
+        let nodes = 0..self.settings.nodes;
+        nodes.clone().any(lies) && nodes.filter(|node| !lies(*node)).any(fails)
+    }
+
     fn draw_faults(&mut self, random: &mut Random) {
         let nodes = self.settings.nodes;
         let liars = self.draw_liars(random);

@@ -174,13 +174,16 @@ impl World {
     pub(super) fn search_blocks(&mut self, node: usize, search: BlockSearch) {
         let result = self.block_source(node).map(|beacon| {
             let head_slot = self.chain.tip(self.slot(), beacon).0;
-            let slots = (search.since.0..head_slot.0).rev().map(Slot);
-            let mut duty_slots = slots.filter(|slot| !self.chain.attesters(*slot).is_empty());
-            let since = search.sample.and_then(|count| duty_slots.nth(count - 1)).unwrap_or(search.since);
+            let slots = (search.since.0..head_slot.0).map(Slot);
+            let (wanted, since) =
+                search.select(slots.filter(|slot| !self.chain.attesters(*slot).is_empty()).collect());
 
             let after = search.after.and_then(|root| block(root, head_slot)).map(|(slot, _)| slot);
-            let attestations =
-                self.attestations_in(beacon, since, |block| after < Some(block) && block <= head_slot);
+            let mut attestations =
+                self.attestations_in(beacon, search.since, |block| after < Some(block) && block <= head_slot);
+            attestations.retain(|attestation| {
+                attestation.data.slot >= since || wanted.contains(&attestation.data.slot)
+            });
             SearchResult { since, head: block_root(head_slot, 0), head_slot, attestations }
         });
         self.input_in(node, self.nodes[node].response_ms() + BUSY_MS, Input::BlocksSearched(result));

@@ -147,8 +147,13 @@ impl Engine {
             return;
         }
 
+        let is_late = epoch < self.current_epoch();
         if let Some(gap) = &mut self.gap {
             gap.note_signing_peer(peer, epoch);
+            // A late attestation can still be waiting after the wait for the current epoch has ended.
+            if is_late && self.has_withheld && gap.are_peers_signing_in(epoch) {
+                self.retry_withheld_permits(out);
+            }
         }
         let threshold = self.config.threshold;
         self.update_check(DoppelgangerEnd::PeersSign, out, |check| {

@@ -122,3 +122,21 @@ fn the_wait_for_the_search_does_not_run_out_during_an_outage() {
         assert!(!is_permitted(&mut node, slot), "{slot}");
     }
 }
+
+#[test]
+fn a_late_attestation_waits_for_one_on_chain_only_if_that_is_newer_than_the_nodes_own() {
+    for (last_attested, is_signed) in [(8, true), (7, false)] {
+        let (mut node, _) = returning(Some(last_attested));
+        follow(&mut node, 88, |node| searched(node, 88, Some(68)));
+
+        let permits = node.decided(attesting(87), &node.vote(87, 0)).permits().len();
+        assert_eq!(permits == 1, is_signed, "{last_attested}");
+
+        attests(&mut node, 1, 87, true);
+        assert_eq!(
+            attests(&mut node, 2, 87, true).permits().len(),
+            usize::from(!is_signed),
+            "peers end the wait"
+        );
+    }
+}

@@ -117,15 +117,7 @@ impl ChainClient {
             return Err(SearchError::ImpossibleSlot(head_slot));
         }
 
-        let mut duty_slots = self.duty_slots(client, search.since, head_slot).await?;
-        let mut since = search.since;
-        if let Some(&first) =
-            search.sample.and_then(|count| duty_slots.iter().nth_back(count.checked_sub(1)?))
-        {
-            since = first;
-            duty_slots = duty_slots.split_off(&first);
-        }
-
+        let (duty_slots, since) = search.select(self.duty_slots(client, search.since, head_slot).await?);
         let mut result = SearchResult { since, head, head_slot, attestations: Vec::new() };
         let Some(&first_duty) = duty_slots.first() else { return Ok(result) };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Lock;
+use cluster::{GroupKey, Lock};
 use dkg::{Compatibility, Stage};
 use error_help::Explanation;
 use eth::Epoch;
@@ -370,11 +370,18 @@ fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), 
     let paths = context.config.replaced_paths();
     paths.require_replaceable()?;
     // Do not add operators during a doppelganger check. The other nodes would see the new operator's signatures, and would end their checks
-    // too soon.
+    // too soon. A validator that is not active does not count, because it could block the replacement of a dead operator for months.
     let adds_operators = !content.newcomers(&context.lock).is_empty();
-    // `NodeState::wait` marks an unfinished doppelganger check.
-    let is_doppelganger_check_running = paths.data.node_state().wait.is_some();
-    if adds_operators && is_doppelganger_check_running {
+    let active = context.status.read(|state| {
+        state
+            .history
+            .validators()
+            .iter()
+            .filter(|known| known.is_active)
+            .map(|known| GroupKey(known.key))
+            .collect()
+    });
+    if adds_operators && store::ledger_setup::is_checking_any(&paths.data, &active) {
         return Err(ceremony_error(&DOPPELGANGER_CHECK_IS_RUNNING));
     }
     Ok(())

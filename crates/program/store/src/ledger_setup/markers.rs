@@ -3,8 +3,8 @@
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with those keys. So at its
 //! first start, the node watches for such attestations. If the node restarts during the check, the marker makes it resume for the
-//! validators that have not passed. Later starts run no new check,
-//! because it would mistake the cluster's own attestations for another client's.
+//! validators that have not passed. Later starts run no new check, because it would mistake the cluster's own attestations for another
+//! client's.
 //!
 //! **Migration from Charon.** Charon, Obol's distributed validator client, keeps no slashing protection database. So a new database lacks
 //! what Charon has signed. While this marker exists, the node:
@@ -132,11 +132,23 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
 ///
 /// A restored node waits for another reason too. It checks single validators only if their keys were split.
 pub fn unchecked_validators(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
-    let json = cluster_files::read("the marker file", &data.path(names::KEYS_WATCHED), "", MAX_LIST_BYTES);
-    let listed = json.ok().and_then(|json| serde_json::from_slice(&json).ok());
-
     let needs_none = data.node_state().is_restored() && !are_keys_split(data);
-    listed.or(needs_none.then(BTreeSet::new))
+    read_unchecked(data).or(needs_none.then(BTreeSet::new))
+}
+
+/// Whether an unfinished check holds back a restored node, or any of these validators.
+pub fn is_checking_any(data: &DataDirectory, validators: &BTreeSet<GroupKey>) -> bool {
+    let state = data.node_state();
+    state.wait.is_some()
+        && match read_unchecked(data) {
+            Some(listed) => !listed.is_disjoint(validators),
+            None => state.is_restored() || !validators.is_empty(),
+        }
+}
+
+fn read_unchecked(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
+    let json = cluster_files::read("the marker file", &data.path(names::KEYS_WATCHED), "", MAX_LIST_BYTES);
+    serde_json::from_slice(&json.ok()?).ok()
 }
 
 /// Stores the validators that have not passed the doppelganger check, so that a restart does not check the others again.
@@ -302,14 +314,18 @@ mod tests {
         write_unchecked_validators(&data, &[KEY].into()).expect("written");
         assert_eq!(fs::read_to_string(&marker).expect("read"), format!(r#"["0x{}"]"#, "01".repeat(48)));
         assert_eq!(unchecked_validators(&data), Some([KEY].into()));
+        assert!(is_checking_any(&data, &[KEY].into()));
+        assert!(!is_checking_any(&data, &[GroupKey(PublicKeyBytes([2; 48]))].into()));
 
         for content in ["", r#"["0x01"#] {
             fs::write(&marker, content).expect("written");
             assert_eq!(unchecked_validators(&data), None, "{content}");
+            assert!(is_checking_any(&data, &[KEY].into()) && !is_checking_any(&data, &[].into()));
         }
 
         crate::backups::mark_restored(&data).expect("written");
         assert_eq!(unchecked_validators(&data), Some([].into()), "keys from a ceremony");
+        assert!(is_checking_any(&data, &[].into()));
         fs::write(data.path(names::KEYS_SPLIT), "").expect("written");
         assert_eq!(unchecked_validators(&data), None);
     }
