@@ -43,8 +43,8 @@ declare -A inputs=(
   [mutants]="$program_and_tests xtask .ci/mutants"
 )
 
-# The previous release, 0.7.0.
-released_commit=479c7cf0
+# The previous release, 0.8.0.
+released_commit=5988985f
 
 # Every run of `cargo xtask dist` empties its directory, so the steps test a copy of the packages.
 packed=target/checked-packages
@@ -251,7 +251,7 @@ step_installs() {
 step_upgrade() {
   packages
   cargo install --locked --git "file://$PWD" --rev "$(git rev-parse $released_commit)" --root target/released phalanx
-  OLD=target/released/bin/phalanx PHALANX=$packed_program STEPS="upgrade downgrade" bash e2e/network/life.sh
+  OLD=target/released/bin/phalanx PHALANX=$packed_program STEPS=upgrade bash e2e/network/life.sh
 }
 
 step_manual() { bash .ci/manual; }

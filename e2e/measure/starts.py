@@ -17,8 +17,7 @@ from pathlib import Path
 
 RESTARTS = 3
 ADDRESS = "0x" + "12" * 20
-# The second form of each line is that of 0.7.0 and earlier.
-READY = ["Node started|the node is running", "Key shares loaded|signs with its own key shares"]
+READY = ["Node started", "Key shares loaded"]
 
 
 def processor_ticks(process: int) -> int:

@@ -4,16 +4,14 @@
 . "$(dirname "$(realpath "$0")")/../lib/machines.sh"
 
 # Only the real chain has blobs.
-all_steps="fee-recipient ${site:+blobs }validators restore replace upgrade ${OLD:+downgrade }consolidation exit"
+all_steps="fee-recipient ${site:+blobs }validators restore replace upgrade consolidation exit"
 # shellcheck source=../lib/life/steps.sh
 . "$e2e/lib/life/steps.sh"
 
 program=$phalanx
 if [ -n "${OLD:-}" ]; then
-  # An older release may know neither the network nor the other steps' commands, so the upgrade comes first.
+  # The upgrade comes first, so that the other steps test this release.
   program=$(realpath "$OLD")
-  [ "${network[0]}" != --network ] || network=(--testnet-name rehearsal --testnet-fork-version 0x00726568
-    --testnet-capella-hard-fork 0x03000001 --testnet-chain-id 1337 --testnet-genesis-timestamp 1700000000)
   read -ra steps <<< "upgrade ${steps[*]/upgrade/}"
 fi
 
@@ -60,14 +58,6 @@ step_set-up() {
   fi
   make_cluster "$validators"
   all_are_active
-}
-
-# The older release opens what the newer one has written. The later steps need the newer one again.
-step_downgrade() {
-  local i
-  for i in "${cluster[@]}"; do in_its_turn "$i" restart_with "$(realpath "$OLD")" "$i"; done
-  all_are_able
-  step_upgrade
 }
 
 step_blobs() {

@@ -105,7 +105,6 @@ const SIBLINGS: Rule = Rule {
         ("phalanx/src/settings/", "finds the data directory"),
         ("phalanx/src/command/backup.rs", "the backup's file"),
         ("phalanx/src/command/edit.rs", "its journal lies beside the node's key"),
-        ("phalanx/src/command/up/place.rs", "the directory of a set-up"),
     ],
 };
 

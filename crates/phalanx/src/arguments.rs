@@ -131,8 +131,7 @@ pub(crate) enum Command {
     Decline(Decline),
     /// Retract your own suggestion or invitation
     ///
-    /// `phalanx withdraw` is an alias. To withdraw ETH, see `phalanx validators`.
-    #[command(alias = "withdraw")]
+    /// To withdraw ETH, see `phalanx validators`.
     Retract(Decline),
     /// List suggested changes and their status
     Changes(Changes),
@@ -226,7 +225,16 @@ pub(crate) enum Config {
     ///
     /// Accepts all `phalanx run` flags and changes nothing, so it is safe to use while the node is running. It does not contact beacon
     /// nodes or signers; use `phalanx check` for that.
-    Check(Box<Run>),
+    Check(Box<ConfigCheck>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConfigCheck {
+    /// Print the settings as JSON, including the defaults that depend on the data directory
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) run: Run,
 }
 
 #[derive(Debug, Subcommand)]
@@ -447,10 +455,10 @@ pub(crate) struct CreateCluster {
     #[arg(long, env = "PHALANX_NUM_VALIDATORS")]
     pub(crate) num_validators: Option<usize>,
     /// Fee recipient: one address, or one per validator
-    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Withdrawal address, which receives the stake: one address, or one per validator
-    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     /// Network: mainnet, hoodi, sepolia or rehearsal
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]

@@ -103,7 +103,7 @@ impl Fleet {
         let node = std::path::absolute(node).ok()?;
         // The default directory of a single node may lie anywhere.
         let name = node.file_name()?.to_str().filter(|name| !name.starts_with('.'))?;
-        let parent = node.parent().filter(|parent| parent.join(SETTINGS).is_file())?;
+        let parent = node.parent().filter(|parent| parent.join(SETTINGS).symlink_metadata().is_ok())?;
         Some((Fleet(parent.to_owned()), name.to_owned()))
     }
 

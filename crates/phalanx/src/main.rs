@@ -60,7 +60,7 @@ fn main() -> ExitCode {
             "warning: failed to disable core dumps, which could contain keys ({error}): allow the prctl system call"
         );
     }
-    rustls::crypto::ring::default_provider().install_default().ok();
+    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
     if std::env::args_os().nth(1).is_some_and(|word| word == command::run::CONFINED) {
         let ended = command::run::confined();
         logging::flush();
@@ -228,7 +228,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         Command::Rehearsal(rehearsal) => command::rehearsal::run(rehearsal),
         Command::Devnet(devnet) => command::devnet::run(*devnet),
         Command::Keys(keys) => command::keys::run(keys, settings),
-        Command::Config(Config::Check(run)) => command::config::check(*run, settings),
+        Command::Config(Config::Check(check)) => command::config::check(*check, settings),
         Command::Completions { shell } => command::manual::completions(shell),
         Command::Manual { directory } => command::manual::write(&directory),
         Command::Version => command::version::run(),

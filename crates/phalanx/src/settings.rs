@@ -23,27 +23,29 @@ pub(crate) mod fleet;
 #[cfg(test)]
 mod kinds;
 mod last_start;
+mod location;
+mod mistakes;
 pub(crate) mod moved;
-mod rules;
+mod own_paths;
+mod role;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unused;
 mod value;
 mod words;
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
-use store::names;
+use store::last_start::LastStart;
+use store::migrations::Migration;
 
-pub(crate) use self::file::{MADE_BY_UP, quoted};
+use self::beacon_nodes::PinnedHeaders;
 pub(crate) use self::last_start::first_beacon_node;
-use self::last_start::migrated_lines::Deferred;
-use self::last_start::record::LastStart;
-use self::rules::Rule;
+use self::mistakes::CLIENT_CA_FILE;
+use self::role::Role;
 use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_secrets};
 use crate::errors::{explain, wrong_usage};
@@ -72,13 +74,20 @@ pub(crate) enum Origin {
 
 impl Origin {
     /// Returns the file's path if the setting comes from a file in the node's directory.
-    ///
-    /// An invalid setting in such a file is never fatal. Earlier releases did not read these files by default, so an error would break
-    /// commands that worked with those releases.
     fn node_file(&self) -> Option<&Path> {
         match self {
             Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),
             _ => None,
+        }
+    }
+
+    fn file(&self) -> Option<&PathBuf> {
+        match self {
+            Origin::File(path)
+            | Origin::CharonFile(path)
+            | Origin::NodeFile(path)
+            | Origin::LastStart(path) => Some(path),
+            Origin::Flag | Origin::Variable(_) | Origin::Default => None,
         }
     }
 
@@ -150,7 +159,9 @@ pub(crate) struct Settings {
     /// The remaining command-line arguments: switches and positional arguments.
     other_words: Vec<OsString>,
     /// The configuration files that were read.
-    files: Vec<PathBuf>,
+    files: Vec<Origin>,
+    /// Whether `phalanx.toml` in the working directory belongs to a node in that directory.
+    is_inside_node: bool,
     /// The defaults that a package or container image supplies, as config keys that start with [`DEFAULT_PREFIX`]. They are stored without
     /// the prefix, and apply only if no other source sets the flag.
     package_defaults: Vec<Setting>,
@@ -165,21 +176,9 @@ pub(crate) struct Settings {
     is_like_up: bool,
     /// The content of `last-start.toml`.
     last_start: LastStart,
-    /// The names of the flags that this start of the node has to move from `last-start.toml` into `phalanx.toml`. Release 0.7.0 remembered
-    /// these flags between starts, so they are moved to keep them in effect after an upgrade.
-    unmigrated: BTreeSet<String>,
-    /// Lines of `phalanx.toml` that have been read, but may no longer be valid. They are checked and applied once all other settings are
-    /// known.
-    ///
-    /// These lines were generated from flags that Phalanx 0.7.0 remembered between starts, and each depends on other settings. For example,
-    /// `beacon-node-headers` may contain an API key, so it must not apply if the beacon nodes have changed since the line was written.
-    deferred: Vec<Deferred>,
-    /// The settings whose lines in `phalanx.toml` should be commented out, because they no longer apply. For example, `beacon-node-headers`
-    /// stops applying when the operator switches to other beacon nodes.
-    ///
-    /// This covers only lines that Phalanx itself added when upgrading from 0.7.0, to preserve the flags that 0.7.0 remembered between
-    /// starts.
-    outdated: Vec<Setting>,
+    migration: Migration,
+    pinned_headers: Vec<PinnedHeaders>,
+    empty_client_ca: Option<Setting>,
     pub(crate) warnings: Vec<String>,
     /// Warnings about lines in the operator's config files that are unknown, invalid or not node settings. The node ignores those lines and
     /// starts anyway.
@@ -200,14 +199,15 @@ impl Settings {
             emptied: Vec::new(),
             other_words: Vec::new(),
             files: Vec::new(),
+            is_inside_node: false,
             package_defaults: Vec::new(),
             fleet_ports: Vec::new(),
             has_keystores_of_up: false,
             is_like_up: false,
             last_start: LastStart::default(),
-            unmigrated: BTreeSet::new(),
-            deferred: Vec::new(),
-            outdated: Vec::new(),
+            migration: Migration::default(),
+            pinned_headers: Vec::new(),
+            empty_client_ca: None,
             warnings: Vec::new(),
             mistakes: Vec::new(),
             set_up_settings: Vec::new(),
@@ -261,15 +261,14 @@ impl Settings {
         self.offer(variables("PHALANX_", std::env::vars_os()))?;
         self.offer(variables("CHARON_", std::env::vars_os()))?;
         self.read_files()?;
-        // The `--lock-file` of `restore` is a share bundle's lock, and has no environment variable.
-        if self.flag("lock-file").and_then(Arg::get_env).is_some() {
-            self.read_directory()?;
+        if self.has_directory() {
+            self.read_directory()?
         } else {
-            self.offer_migrated_lines()?;
-            self.offer(self.package_defaults.clone())?;
+            self.offer_last_sources()?
         }
+
         self.warn_of_lone_settings();
-        Ok(())
+        self.require_client_ca()
     }
 
     /// Prepares `command` for parsing a command line in which environment variables and config file settings have already been turned into
@@ -289,30 +288,6 @@ impl Settings {
         self.warnings
             .drain(..)
             .for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(&warning)));
-    }
-
-    fn read_files(&mut self) -> anyhow::Result<()> {
-        if let Some(named) = self.path("config-file") {
-            self.read_file(Origin::File(named.clone()))?;
-            // The image names its file of defaults for every command. That must not hide the operator's files.
-            if self.package_defaults.is_empty() || !file::has_only_defaults(&named) {
-                return Ok(());
-            }
-        }
-        // The file of `phalanx up` is read later, and only if the command is about its node.
-        let ours = Path::new(names::CONFIGURATION);
-        if ours.is_file() && !self.is_of_up(ours) && !self.files.iter().any(|read| file::is_same(read, ours))
-        {
-            self.read_file(Origin::File(ours.into()))?;
-        }
-        let mut others =
-            file::OF_CHARON.iter().chain(&file::MISNAMED).filter(|name| Path::new(name).is_file()).peekable();
-        if let Some(charons) = others.next_if(|name| file::OF_CHARON.contains(name)) {
-            self.read_file(Origin::CharonFile(charons.into()))?;
-        }
-        let unread = |name| format!("ignoring {name}: move its settings to {}", names::CONFIGURATION);
-        self.warnings.extend(others.map(unread));
-        Ok(())
     }
 
     /// Applies the settings from one source, except those that a higher-priority source has already set.
@@ -349,8 +324,9 @@ impl Settings {
     }
 
     fn may_come_from(&self, Setting { name, origin, .. }: &Setting) -> bool {
+        // Charon has these for its other commands. If `run` took them, the node and the validator client would sign with the same shares.
         if origin.is_charons() && name.starts_with("validator-keys-") {
-            return !self.follows(Rule::TakesNoKeystoresFromCharon);
+            return !matches!(self.role(), Role::Run | Role::ConfigCheck);
         }
         // A ceremony runs beside the node, so it needs ports and a log of its own.
         let is_shared = || self.is_of_run(name) && !name.starts_with("p2p-") && !name.starts_with("log-");
@@ -369,12 +345,6 @@ impl Settings {
     fn is_of_run(&self, name: &str) -> bool {
         let run = self.program.find_subcommand("run").into_iter().flat_map(Command::get_arguments);
         run.chain(self.program.get_arguments()).any(|flag| is_named(flag, name))
-    }
-
-    /// Returns true if the subcommand being run takes all the flags of `phalanx run`, as `phalanx up` does. The test is whether it has
-    /// `--trust-ledger`, which no other kind of subcommand has.
-    fn describes_node(&self) -> bool {
-        self.flag("trust-ledger").is_some()
     }
 
     pub(crate) fn is_one_of(&self, commands: &[&str]) -> bool {
@@ -429,7 +399,7 @@ fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) 
             variable.into_string().ok().filter(|variable| !NO_SETTINGS.contains(&variable.as_str()))?;
         let name = variable.strip_prefix(prefix)?.to_lowercase().replace('_', "-");
         let value = value.to_str().map_or(value.clone(), |text| unquoted(text).into());
-        if value.is_empty() {
+        if value.is_empty() && name != CLIENT_CA_FILE {
             return None;
         }
         Some(Setting { name, value, origin: Origin::Variable(variable) })

@@ -41,8 +41,7 @@ confirms_the_number() {
 }
 types_passphrase() {
   local question
-  # For grep, each line of a question is an alternative. The second one is what 0.7.0 asks.
-  for question in "New passphrase" "Repeat the passphrase"$'\n'"The same again"; do until_shown "$1" "$question" && cat "$dir/passphrase"; done
+  for question in "New passphrase" "Repeat the passphrase"; do until_shown "$1" "$question" && cat "$dir/passphrase"; done
 }
 finish_terminal() { wait $! || { tail -n 5 "$dir/$1/$2" >&2; exit 1; }; } # MACHINE LOG
 in_terminal() { at_terminal "$1" "$2" confirms_the_number "$(command_line "$1" "${@:3}")"; } # MACHINE LOG ARGUMENT…

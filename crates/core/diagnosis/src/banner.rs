@@ -1,11 +1,10 @@
 //! The top of `phalanx status` and of the dashboard: one headline, and each problem once.
 //!
-//! The banner is derived from `/status.json` alone, so a command can also build it for a node of an earlier release.
+//! The banner is derived from `/status.json` alone, so a command builds the same one as the node.
 
 #[cfg(test)]
 mod tests;
 
-use cluster::utc_time;
 use cluster::words::count;
 use serde::Serialize;
 
@@ -56,13 +55,9 @@ pub enum Severity {
 }
 
 impl Banner {
-    /// Builds the headline and problem list shown at the top of `phalanx status` and the dashboard. `status` may come from a node that runs
-    /// a different Phalanx version.
+    /// Builds the headline and problem list shown at the top of `phalanx status` and the dashboard.
     pub fn of(status: &NodeStatus) -> Banner {
-        let mut banner = match status.verdict.tasks {
-            Some(_) => Banner::of_findings(status),
-            None => Banner::of_release_without_findings(status),
-        };
+        let mut banner = Banner::of_findings(status);
 
         let names = status.operators();
         banner.headline = nicknames_first(&banner.headline, &names);
@@ -103,43 +98,10 @@ impl Banner {
         if let Some(wait) = &verdict.wait {
             problems.push(Problem { severity: Severity::Wait, cause: sentence(wait), ..Problem::default() });
         }
-        for task in verdict.tasks.iter().flatten().filter(|task| !task.is_symptom) {
+        for task in verdict.tasks.iter().filter(|task| !task.is_symptom) {
             problems.push(Problem { severity: Severity::Todo, ..Problem::of(task) });
         }
         Banner { headline, problems }
-    }
-
-    /// Builds the headline and problem list for a node that runs Phalanx 0.5.0 or earlier.
-    ///
-    /// Those releases report less than current ones. Their problems have no separate description of the cause, so the title is shown
-    /// instead. They also report no to-do list for the operator. Release 0.1.0 reports only whether the node is ready.
-    fn of_release_without_findings(status: &NodeStatus) -> Banner {
-        let NodeStatus { verdict, ready, .. } = status;
-        let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };
-
-        let mut problems = Vec::new();
-        for finding in &verdict.problems {
-            let (cause, help) = (sentence(&finding.title), finding.help.clone());
-            problems.push(Problem { cause, help, ..Problem::of(finding) });
-        }
-        if problems.is_empty() && !ready.is_ready && !ready.text.is_empty() {
-            let severity =
-                if verdict.state == ClusterState::Starting { Severity::Wait } else { Severity::Fail };
-            problems.push(entry(severity, &sentence(&ready.text)));
-        }
-        for change in status.changes.iter().filter(|change| change.waits_for_me) {
-            let help = format!("Run `phalanx approve {}` by {}.", change.id, utc_time(change.expires_s));
-            let cause = format!("Approval needed: {}.", change.title);
-            problems.push(Problem { help, ..entry(Severity::Todo, &cause) });
-        }
-        problems.extend(status.backup_due.iter().map(|advice| entry(Severity::Todo, advice)));
-
-        let headline = match verdict.title.as_str() {
-            "" if ready.is_ready => "Ready",
-            "" => "Not ready",
-            title => title,
-        };
-        Banner { headline: headline.to_owned(), problems }
     }
 }
 

@@ -139,7 +139,7 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     }
     if !silent.is_empty() {
         lines.push(format!(
-            "No beacon node report received from {} yet. This takes a moment after a restart. Very old releases do not send one.",
+            "No beacon node report received from {} yet. This takes a moment after a restart.",
             names(&silent)
         ));
     }

@@ -35,7 +35,7 @@ pub struct NodeStatus {
     pub slot: Slot,
     /// The current epoch.
     pub epoch: u64,
-    /// The number of slots in an epoch. Zero if the node runs an earlier release that does not report it.
+    /// The number of slots in an epoch.
     pub slots_per_epoch: u64,
     /// The length of a slot, in milliseconds.
     pub slot_ms: u64,
@@ -77,14 +77,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Whether the node is ready, and has enough peers to do its duties. A status from Phalanx 0.1.0 lacks the `is_working` field, so the
-    /// result is then just whether the node is ready.
-    pub fn is_working(&self) -> bool {
-        self.verdict.is_working.unwrap_or(self.ready.is_ready)
-    }
-
-    /// Returns the display names of all operators, including their nicknames, in operator order. Empty if the status comes from Phalanx
-    /// 0.1.0, which does not report these names.
+    /// Returns the display names of all operators, including their nicknames, in operator order.
     pub fn operators(&self) -> Vec<String> {
         self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
     }
@@ -102,8 +95,7 @@ impl NodeStatus {
 pub struct Node {
     /// The node's name in metric labels.
     pub name: String,
-    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name. `None` if the status comes
-    /// from release 0.1.0.
+    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name.
     pub operator: Option<String>,
     /// The node's Phalanx version.
     pub version: String,
@@ -195,8 +187,7 @@ pub enum ChangeStage {
     /// The operators have approved pre-signing voluntary exits. The operator who requested them has yet to save the signed exits as files,
     /// by running `phalanx suggest exit-files` again.
     Collection,
-    /// The suggested change is at any other stage, such as being applied or closed. Also the default if the stage is unknown, as with
-    /// Phalanx 0.6.0 and earlier, which do not report it.
+    /// The suggested change is at any other stage, such as being applied or closed. Also stands for an unknown stage.
     #[default]
     #[serde(other)]
     Other,
@@ -208,8 +199,7 @@ pub enum ChangeStage {
 pub struct Peer {
     /// The node's name in metric labels.
     pub name: String,
-    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name. `None` if the status comes
-    /// from release 0.1.0.
+    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name.
     pub operator: Option<String>,
     /// The peer's software and version, once it has reported them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -232,8 +222,7 @@ pub struct Peer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     pub problem: Option<String>,
-    /// The recent round-trip time to the peer, while the peer is connected. Always `None` in a status that was served by release 0.7.0 or
-    /// earlier.
+    /// The recent round-trip time to the peer, while the peer is connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_ms: Option<u64>,
     /// The hash of the peer's cluster lock, once it has reported one.
@@ -369,11 +358,10 @@ pub struct Outlook {
     pub sync_members: usize,
     /// The number of full slots without a duty, starting at the next slot. Zero while a duty is in progress.
     pub quiet_slots: u64,
-    /// The slot of the next attestation. `None` if none is known, or if the reporting node runs release 0.7.0 or earlier.
+    /// The slot of the next attestation. `None` if none is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attestation: Option<Slot>,
-    /// Whether the cluster would keep signing while this node restarts. `None` if the node already cannot do its duties. Also `None` in a
-    /// status that was served by release 0.7.0 or earlier.
+    /// Whether the cluster would keep signing while this node restarts. `None` if the node already cannot do its duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
     /// A human-readable description of the upcoming duties and of when a restart is safe, for the dashboard and the terminal.

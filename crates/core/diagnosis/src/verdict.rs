@@ -12,7 +12,6 @@ mod tests;
 use cluster::utc_time;
 use cluster::words::{count, duration};
 
-use crate::explanation::readiness_text;
 use crate::facts::{Facts, OpenedKeystores, Wait};
 use crate::findings::{self, bottleneck, sum};
 use crate::gloas::fork_line;
@@ -69,27 +68,21 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     let gloas_text = fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas);
     lines.push(format!("Gloas fork: {gloas_text}"));
 
-    // Commands of earlier releases add the approvals and the backup themselves.
-    let advised = problems
-        .iter()
-        .chain(tasks.iter().filter(|task| !matches!(task.key, Subject::Approval | Subject::Backup)));
     Verdict {
         level,
         state,
         title,
         facts: lines,
-        advice: advised.filter(|finding| !finding.is_symptom).map(|finding| finding.help.clone()).collect(),
-        detail: detail(facts),
-        is_working: Some(is_working),
+        is_working,
         is_earning,
-        can_sign: Some(can_sign),
+        can_sign,
         margin,
         wait: own_wait(facts, &nodes).map(|wait| wait_text(wait, facts.now)),
         nodes: nodes.all,
         problems,
-        tasks: Some(tasks),
+        tasks,
         gloas,
-        gloas_text: Some(gloas_text),
+        gloas_text,
     }
 }
 
@@ -225,17 +218,4 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) ->
         }
     }
     lines
-}
-
-fn detail(facts: &Facts) -> String {
-    let verb = if facts.validators == 1 { "is" } else { "are" };
-    let mut detail = format!("{} of {} {verb} active", facts.active, count(facts.validators, "validator"));
-    let (attestations, due) = sum(&facts.attestations);
-    if due > 0 {
-        detail += &format!(", {attestations} of {} done", count(due, "attestation"));
-    }
-    if facts.readiness != Readiness::Ready {
-        detail += &format!("; {}", readiness_text(facts));
-    }
-    detail
 }

@@ -12,9 +12,6 @@ use qbft::PeerIndex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuilderStance {
     /// The node's operator has explicitly set whether to accept builder blocks. True if the node accepts them.
-    ///
-    /// A peer that runs Phalanx 0.6.0 reports this variant even if it only copied the setting from other nodes. Its setting then counts as
-    /// an explicit choice.
     Chosen(bool),
     /// The operator has not set whether to accept builder blocks, so the node follows the other operators. It accepts builder blocks if
     /// more than half of all operators have enabled them explicitly. The `bool` is whether the node accepts them at present.

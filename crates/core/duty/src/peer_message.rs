@@ -111,8 +111,8 @@ pub struct PeerStatus {
     /// Whether the sender's links to its peers are too slow for QBFT's standard round timer. The sender judges this by its round-trip times
     /// to the fastest peers that form a quorum with it.
     pub has_slow_lines: bool,
-    /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets this status's
-    /// `votes_from` to `None`. That tells them not to count on it in consensus.
+    /// Whether the sender will shut down within seconds. The sender then also sets this status's `votes_from` to `None`, so that
+    /// its peers do not count on it in consensus.
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,

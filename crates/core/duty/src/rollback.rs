@@ -95,10 +95,10 @@ pub struct WatermarkReply {
     /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query set `wants_watermarks`.
     pub seen: Option<Watermarks>,
     /// The time since which the replying peer has been running and recording the querying node's signatures. This tells the querying node
-    /// how far back the peer's records go. Older releases do not report it.
+    /// how far back the peer's records go. A peer that omits it vouches for nothing.
     pub since: Option<Time>,
     /// The time since which the replying peer has been in uninterrupted contact with the querying node. It may have missed that node's
-    /// signatures before then. Older releases do not report this.
+    /// signatures before then. A peer that omits it vouches for nothing.
     pub linked_since: Option<Time>,
     /// The ID of another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
     pub duplicate: Option<InstanceId>,
@@ -122,11 +122,6 @@ pub(crate) struct RollbackCheck {
     /// when they check their slashing DBs. Downtime of up to one slot does not reset it.
     recording_since: Time,
     links: Links,
-    /// When each peer's current process started, taken from its latest `WatermarkQuery`.
-    ///
-    /// This node needs to know how far back a peer's record of its signatures goes, but older releases do not report that. A peer records
-    /// signatures for as long as it runs, so its start time serves as a substitute.
-    peers_began: BTreeMap<PeerIndex, Time>,
     /// For each validator, the highest attestation source epoch, attestation target epoch and block slot for which this process has sent
     /// peers a partial signature.
     sent: Watermarks,
@@ -162,7 +157,6 @@ impl RollbackCheck {
             seen: PeerWatermarks::new(),
             recording_since: instance.began,
             links: Links::new(window.slot_ns()),
-            peers_began: BTreeMap::new(),
             sent: Watermarks::new(),
             foreign: Watermarks::new(),
             duplicates: DuplicateDetector::new(2 * window.slot_ns()),
@@ -212,17 +206,15 @@ impl RollbackCheck {
     pub(crate) fn record_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
         self.links.record_query(peer, now);
-        self.peers_began.insert(peer, query.instance.began);
     }
 
     /// Stores the time since which `peer` has seen everything that this node signed. Before that time, the peer may have missed signatures,
     /// so its report cannot show that the slashing DB is up to date.
     ///
     /// The time is the later of two from the peer's `WatermarkReply`: when the peer began recording (`peer_recording_since`), and when its
-    /// unbroken contact with this node began (`linked_since`). Older releases report neither, and the start of the peer's process is used
-    /// instead.
+    /// unbroken contact with this node began (`linked_since`).
     ///
-    /// Both times are by the peer's clock. If `clocks_agree` is false, the peer is not assumed to have seen everything for any period.
+    /// Both times are by the peer's clock. If one is missing, or `clocks_agree` is false, the peer vouches for no period.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -230,10 +222,8 @@ impl RollbackCheck {
         linked_since: Option<Time>,
         clocks_agree: bool,
     ) {
-        // Older releases do not report `peer_recording_since`. Use the start time of the peer's process instead.
-        let peer_process_start = self.peers_began.get(&peer).copied();
         // A time from the peer's clock is useless if that clock disagrees with the local clock.
-        let recording_since = if clocks_agree { peer_recording_since.or(peer_process_start) } else { None };
+        let recording_since = peer_recording_since.filter(|_| clocks_agree && linked_since.is_some());
         self.trust.set_recording_since(peer, recording_since);
         self.trust.set_linked_since(peer, linked_since);
     }

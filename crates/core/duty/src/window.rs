@@ -139,7 +139,7 @@ impl Window {
             | DutyKind::BuilderRequests => {
                 self.spec.epoch_of(duty.slot).0 > self.spec.epoch_of(current).0.saturating_add(EPOCHS_AHEAD)
             }
-            // Release 0.6.0 sends the reveal when the slot before begins by its own clock, and never again.
+            // The reveal is sent a slot ahead, and the sender's clock may be fast.
             DutyKind::Randao => duty.slot.0 > current.0.saturating_add(2),
             _ => duty.slot.0 > current.0.saturating_add(1),
         }

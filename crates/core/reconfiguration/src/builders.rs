@@ -44,14 +44,12 @@ impl BuilderReport {
 /// The builder configuration that each peer last reported.
 #[derive(Debug, Default)]
 pub struct PeerReports {
-    /// The latest block builder configuration that each peer has sent. The value is `None` if the peer's release is too old to support
-    /// builder lists.
-    reports: BTreeMap<PeerIndex, Option<BuilderReport>>,
+    reports: BTreeMap<PeerIndex, BuilderReport>,
 }
 
 impl PeerReports {
     /// Stores the builder configuration that `peer` has reported, replacing its previous report.
-    pub fn note(&mut self, peer: PeerIndex, report: Option<BuilderReport>) {
+    pub fn note(&mut self, peer: PeerIndex, report: BuilderReport) {
         self.reports.insert(peer, report);
     }
 
@@ -60,7 +58,7 @@ impl PeerReports {
     /// builder.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
-        let lists = || self.reports.values().flatten().map(|report| &report.list);
+        let lists = || self.reports.values().map(|report| &report.list);
         let is_confirmed = |list: &BuilderList| lists().filter(|other| *other == list).count() >= needed;
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
@@ -71,10 +69,8 @@ impl PeerReports {
     /// - A hash of the builders' `data` settings. A builder's `data` is the value, possibly secret, that a proposer signs to authenticate
     ///   to that builder.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
-        let differs = |report: &Option<BuilderReport>| match report {
-            Some(report) => report.data_hash != own.data_hash || report.list.builders != own.list.builders,
-            // The peer runs an older version of Phalanx, which has no list of builders. That counts as an empty list.
-            None => !own.list.builders.is_empty(),
+        let differs = |report: &BuilderReport| {
+            report.data_hash != own.data_hash || report.list.builders != own.list.builders
         };
         self.reports.iter().filter(|(_, report)| differs(report)).map(|(peer, _)| *peer).collect()
     }
@@ -95,7 +91,7 @@ mod tests {
     fn reported(lists: &[&BuilderList]) -> PeerReports {
         let mut reports = PeerReports::default();
         for (peer, list) in (1..).zip(lists) {
-            reports.note(PeerIndex(peer), Some(BuilderReport::new((*list).clone(), &[])));
+            reports.note(PeerIndex(peer), BuilderReport::new((*list).clone(), &[]));
         }
         reports
     }
@@ -124,7 +120,7 @@ mod tests {
     fn a_peer_that_repeats_its_report_counts_once() {
         let forged = list(3, "thief");
         let mut reports = reported(&[&forged]);
-        reports.note(PeerIndex(1), Some(BuilderReport::new(forged, &[])));
+        reports.note(PeerIndex(1), BuilderReport::new(forged, &[]));
         assert_eq!(reports.later_list(&BuilderList::default(), 4), None);
     }
 
@@ -133,11 +129,10 @@ mod tests {
         let agreed = list(2, "a");
         let sidecar = Builder { url: "http://127.0.0.1:18550".to_owned(), ..builder("a") };
         let mut reports = PeerReports::default();
-        reports.note(PeerIndex(1), Some(BuilderReport::new(agreed.clone(), &[sidecar])));
-        reports.note(PeerIndex(2), Some(BuilderReport::new(agreed.clone(), &[builder("b")])));
-        reports.note(PeerIndex(3), Some(BuilderReport::new(BuilderList::default(), &[])));
-        reports.note(PeerIndex(4), None);
-        assert_eq!(reports.differing_from(&BuilderReport::new(agreed, &[])), [2, 3, 4].map(PeerIndex).into());
+        reports.note(PeerIndex(1), BuilderReport::new(agreed.clone(), &[sidecar]));
+        reports.note(PeerIndex(2), BuilderReport::new(agreed.clone(), &[builder("b")]));
+        reports.note(PeerIndex(3), BuilderReport::new(BuilderList::default(), &[]));
+        assert_eq!(reports.differing_from(&BuilderReport::new(agreed, &[])), [2, 3].map(PeerIndex).into());
         let without_list = BuilderReport::new(BuilderList::default(), &[]);
         assert_eq!(reports.differing_from(&without_list), [1, 2].map(PeerIndex).into());
     }

@@ -9,7 +9,6 @@ use eth::Root;
 use serde::{Deserialize, Serialize};
 
 use crate::builders::BuilderReport;
-use crate::content::Content;
 use crate::entry::Entry;
 use crate::limits::{MESSAGE_BYTES, PER_AUTHOR, RESPONSE_MESSAGES};
 use crate::message::{Id, Kind, SignedMessage};
@@ -23,16 +22,12 @@ pub struct Query {
     /// The messages that the querying node already has. Maps the ID of a suggested cluster change, and then a message kind, to the indices
     /// of the operators who signed those messages.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the sender of this query understands suggested changes of the kind [`Content::ExitFiles`], which sign voluntary exits
-    /// without publishing them. Releases up to 0.3.0 discard these, so a peer sends them only if this flag is set.
+    /// Always true. Without these two fields, 0.8.0 withholds suggestions of exit files and of builders.
     #[serde(default)]
     knows_exit_files: bool,
-    /// Whether the sender of this query understands `Content::Builders`, the cluster change that sets which block builders the cluster
-    /// uses. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The sender's builder configuration, which includes its copy of the cluster's builder list. `None` if the sender's release is too old
-    /// to support builder lists.
+    /// The sender's builder configuration, which includes its copy of the cluster's builder list.
     ///
     /// The receiver adopts the list if it is newer than the receiver's own and enough peers report the same list. If the builders or their
     /// settings still differ after that, the two nodes have a mismatch.
@@ -116,18 +111,9 @@ impl Query {
         let exceeds_author_limit =
             |entry: &Entry| is_new_to_requester(entry) && authors_at_limit.contains(&entry.author.0);
         let mut entries = pool.entries();
-        entries.retain(|entry| self.understands(entry) && !exceeds_author_limit(entry));
+        entries.retain(|entry| !exceeds_author_limit(entry));
         entries.sort_by_key(|entry| (is_new_to_requester(entry), std::cmp::Reverse(entry.approved().len())));
         entries
-    }
-
-    /// Whether the node that sent this query runs a release that supports the kind of cluster change suggested in `entry`.
-    fn understands(&self, entry: &Entry) -> bool {
-        match entry.content() {
-            Content::ExitFiles { .. } => self.knows_exit_files,
-            Content::Builders(_) => self.knows_builders,
-            _ => true,
-        }
     }
 
     /// Returns the indices of the operators from which the sender of this query accepts no more suggested cluster changes. The sender

@@ -91,14 +91,13 @@ struct StoredLock {
     /// The IDs of all cluster changes that the operators abandoned before they took effect.
     ///
     /// The file on disk is a list with one `StoredLock` per cluster lock. These IDs are not tied to any one lock, so they are stored once,
-    /// in the first entry. Release 0.3.0 ignores the field.
+    /// in the first entry.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
     /// The signed proposals of completed changes that removed or replaced operators. They tell the node whether its own operator was
     /// removed.
     ///
     /// The list is not tied to one lock, so it is stored only once: in the file's first `StoredLock`, which is for the current lock.
-    /// Release 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<SignedMessage>,
 }
@@ -492,7 +491,7 @@ impl ReplacementProofs {
             return false;
         }
         let Some(proven_change) = self.replacement() else { return false };
-        // Only the suggestion for the change names the removed operators. A faulty peer, or a peer on release 0.4.0, may never send that
+        // Only the suggestion for the change names the removed operators. A faulty peer may never send that
         // suggestion. Without it, this node cannot rule out that its operator was removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);
         !knows_who_was_removed

@@ -58,7 +58,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         repaired_slot: None,
         ability: Some(crate::charon::Ability::Signs),
         sole_relays: Vec::new(),
-        release: "0.2.0".to_owned(),
+        release: "0.8.0".to_owned(),
     };
     info.encode()
 }

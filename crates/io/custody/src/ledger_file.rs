@@ -123,6 +123,14 @@ impl SqliteStore {
         open::require_no_ledger_files(path)
     }
 
+    /// Raises the ledger's schema version, as opening it for a node does.
+    ///
+    /// # Errors
+    /// The ledger is missing, in use or damaged, or cannot be written.
+    pub fn upgrade(path: &Path) -> Result<(), Error> {
+        open::upgrade(path)
+    }
+
     /// Whether a process currently has the slashing protection database at `path` open.
     pub fn is_in_use(path: &Path) -> bool {
         // The `.lock` file is beside the real ledger file, so resolve symbolic links.

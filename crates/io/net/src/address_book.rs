@@ -15,8 +15,8 @@ pub(crate) struct AddressBook {
     limit: usize,
     configured: BTreeMap<PeerIndex, Vec<Multiaddr>>,
     learned: BTreeMap<PeerIndex, Vec<Multiaddr>>,
-    /// The public address seen on each peer's latest direct connection. Peers that run Charon (Obol's distributed validator client) or an
-    /// earlier Phalanx release do not announce address changes, so their new address has to be observed.
+    /// The public address seen on each peer's latest direct connection. Charon does not announce address changes, so its new address
+    /// has to be observed.
     seen: BTreeMap<PeerIndex, Multiaddr>,
     /// Peers for which a learned address led to a node with the wrong peer ID. Their next TCP dial uses only their configured addresses, so
     /// that wrong addresses cannot keep them unreachable.

@@ -41,23 +41,9 @@ pub(crate) enum Encoding {
     Fast,
 }
 
-/// The libp2p protocols that send many messages over one long-lived stream. The preferred protocol of each class comes first. Charon
-/// supports none of these protocols.
-const SHARED: [(Class, Encoding, &str); 4] = [
-    (Class::Consensus, Encoding::Fast, "/phalanx/consensus/2.0.0"),
-    (Class::Consensus, Encoding::Charon, "/phalanx/consensus/1.0.0"),
-    (Class::Partials, Encoding::Fast, "/phalanx/partials/2.0.0"),
-    (Class::Partials, Encoding::Charon, "/phalanx/partials/1.0.0"),
-];
-
-impl Encoding {
-    /// Returns the encoding that `protocol` uses, if it is one of the protocols that send many messages on one long-lived stream
-    /// (`SHARED`). Returns `None` for any other protocol.
-    pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Encoding> {
-        let (_, encoding, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
-        Some(encoding)
-    }
-}
+/// The libp2p protocols that send many messages over one long-lived stream, in [`Encoding::Fast`]. Charon does not support them.
+const SHARED: [(Class, &str); 2] =
+    [(Class::Consensus, "/phalanx/consensus/2.0.0"), (Class::Partials, "/phalanx/partials/2.0.0")];
 
 impl Class {
     /// Every kind of message that the nodes of a running cluster exchange.
@@ -99,32 +85,26 @@ impl Class {
         StreamProtocol::new(self.id())
     }
 
-    /// Returns the libp2p protocols that send many messages of this kind on one long-lived stream, highest protocol version first. Only
-    /// consensus messages and partial signatures have such protocols.
-    pub(crate) fn shared_protocols(self) -> impl Iterator<Item = StreamProtocol> {
-        SHARED.into_iter().filter(move |(class, ..)| *class == self).map(|(.., id)| StreamProtocol::new(id))
+    /// Returns the libp2p protocol that sends many messages of this kind on one long-lived stream. Only consensus messages and partial
+    /// signatures have one.
+    pub(crate) fn shared_protocol(self) -> Option<StreamProtocol> {
+        SHARED.into_iter().find(|(class, _)| *class == self).map(|(_, id)| StreamProtocol::new(id))
     }
 
     /// Returns the libp2p protocol for sending a single message of this kind, in `encoding`, on a stream of its own.
     pub(crate) fn protocol_in(self, encoding: Encoding) -> StreamProtocol {
-        if encoding == Encoding::Fast
-            && let Some(shared) = self.shared_protocols().next()
-        {
-            return shared;
-        }
-        self.protocol()
+        self.shared_protocol().filter(|_| encoding == Encoding::Fast).unwrap_or(self.protocol())
     }
 
     /// Returns the libp2p protocols for all kinds of message, including the protocols that send many messages on one long-lived stream.
     pub(crate) fn protocols() -> Vec<StreamProtocol> {
-        let shared = SHARED.map(|(.., id)| StreamProtocol::new(id));
+        let shared = SHARED.map(|(_, id)| StreamProtocol::new(id));
         let own = Class::ALL.map(Class::protocol).into_iter();
         own.chain(shared).chain([StreamProtocol::new(OLD_PRIORITIES)]).collect()
     }
 
     pub(crate) fn of(protocol: &StreamProtocol) -> Option<Class> {
-        let shared =
-            SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref()).map(|(class, _, _)| class);
+        let shared = SHARED.into_iter().find(|(_, id)| *id == protocol.as_ref()).map(|(class, _)| class);
         match protocol.as_ref() {
             OLD_PRIORITIES => Some(Class::Priorities),
             protocol => shared.or(Class::ALL.into_iter().find(|class| class.id() == protocol)),

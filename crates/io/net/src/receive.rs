@@ -58,9 +58,10 @@ impl MessageReceiver {
         let Some(from) = peer_map.index(&peer) else { return };
         let Some(class) = Class::of(&protocol) else { return };
         let _counted = self.decoder.metrics.stream(peer_map.name(from), class, "inbound");
-        let handled = match Encoding::of_shared(&protocol) {
-            Some(encoding) => self.handle_all(from, (class, encoding), &mut stream, traffic).await,
-            None => self.handle(from, class, &mut stream).await,
+        let handled = if class.shared_protocol() == Some(protocol) {
+            self.handle_all(from, class, &mut stream, traffic).await
+        } else {
+            self.handle(from, class, &mut stream).await
         };
         if let Err(fault) = handled {
             self.decoder.report_fault(from, fault);
@@ -71,21 +72,18 @@ impl MessageReceiver {
     /// Reads and handles the messages on a shared stream, which is a long-lived stream that carries many small messages. Handling them one
     /// at a time slows down a peer that sends too many.
     ///
-    /// In Phalanx's own wire format (`Encoding::Fast`), a peer may also open a stream for a single large message. That stream looks like a
-    /// shared stream until its first message arrives. So in this format the first message may be large. If it is, this method handles it
-    /// and then closes the stream normally.
+    /// A peer may also open such a stream for a single large message. So the first message may be large, and the stream then ends with it.
     async fn handle_all(
         &self,
         from: PeerIndex,
-        (class, encoding): (Class, Encoding),
+        class: Class,
         stream: &mut libp2p::Stream,
         traffic: Option<TrafficRecorder>,
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
         let opened = Instant::now();
-        let mut first_limit =
-            if encoding == Encoding::Fast { Some(class.frame_limit(&self.limits)) } else { None };
+        let mut first_limit = Some(class.frame_limit(&self.limits));
         while let Some(first) = frame::first_byte(stream).await.map_err(broken)? {
             let deadline = Instant::now() + self.limits.receive_deadline;
             let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);
@@ -98,9 +96,13 @@ impl MessageReceiver {
             let is_large = received.bytes.len() > shared_stream::LARGEST;
             let handled = match class {
                 Class::Consensus => {
-                    timeout_at(deadline, receive_consensus(&self.decoder, from, encoding, received)).await
+                    timeout_at(deadline, receive_consensus(&self.decoder, from, Encoding::Fast, received))
+                        .await
                 }
-                _ => timeout_at(deadline, receive_partials(&self.decoder, from, encoding, received)).await,
+                _ => {
+                    timeout_at(deadline, receive_partials(&self.decoder, from, Encoding::Fast, received))
+                        .await
+                }
             };
             // The next message may be a good one.
             if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {

@@ -50,7 +50,7 @@ impl SendError {
     /// probably arrived.
     fn is_worth_a_retry(&self, encoding: Encoding) -> bool {
         match self {
-            // The stream was reset, or an old program has taken the peer's place so quickly that no new session began.
+            // The stream was reset, or Charon has taken the peer's place so quickly that no new session began.
             SendError::Open(OpenError::Unsupported) => encoding == Encoding::Fast,
             SendError::Unconfirmed => false,
             _ => true,
@@ -179,16 +179,13 @@ impl PeerSender {
     /// Tries to open a long-lived stream that carries many messages. The negotiated protocol determines the encoding. Returns `None` if the
     /// peer only supports one stream per message.
     async fn offer_shared_stream(&self) -> Result<Option<Accepted>, OpenError> {
-        let mut protocols: Vec<_> = self.class.shared_protocols().collect();
-        if protocols.is_empty() {
-            return Ok(None);
-        }
-        // The last protocol on offer counts as taken once the peer has refused the others. So an old peer causes no error here, and even
+        let Some(shared) = self.class.shared_protocol() else { return Ok(None) };
+
+        // The last protocol on offer counts as taken once the peer has refused the other. So Charon causes no error here, and even
         // `Unsupported` means only that the stream ended during the negotiation.
-        protocols.push(self.class.protocol());
-        let (protocol, stream) = self.control.open(self.id, protocols).await?;
-        let counted = || self.metrics.stream(&self.name, self.class, "outbound");
-        Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
+        let (protocol, stream) =
+            self.control.open(self.id, vec![shared.clone(), self.class.protocol()]).await?;
+        Ok((protocol == shared).then(|| (stream, self.metrics.stream(&self.name, self.class, "outbound"))))
     }
 
     /// Returns the message's place in the queue of large messages, which are written one at a time, or `None` if the message need not wait.

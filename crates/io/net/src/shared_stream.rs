@@ -49,7 +49,7 @@ pub(crate) struct SharedStream {
 
 /// A newly opened long-lived stream for small messages to a peer. The tuple holds the negotiated wire format, the stream, and a guard that
 /// counts it in the open-streams metric until dropped.
-pub(crate) type Accepted = (Encoding, Stream, StreamGuard);
+pub(crate) type Accepted = (Stream, StreamGuard);
 
 struct Open {
     stream: Stream,
@@ -90,8 +90,8 @@ impl SharedStream {
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
-            Ok(Some((encoding, stream, counted))) => {
-                self.encoding = Some(encoding);
+            Ok(Some((stream, counted))) => {
+                self.encoding = Some(Encoding::Fast);
                 self.open = Some(Open { stream, _counted: counted });
             }
             Ok(None) => self.encoding = Some(Encoding::Charon),

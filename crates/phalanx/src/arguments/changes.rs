@@ -59,10 +59,10 @@ pub(crate) enum Suggest {
         /// Number of validators to add
         count: u32,
         /// Withdrawal address for the new validators [default: the cluster's, if it has only one]
-        #[arg(long, alias = "withdrawal-addresses", value_name = "ADDRESS", value_parser = address)]
+        #[arg(long, visible_alias = "withdrawal-addresses", value_name = "ADDRESS", value_parser = address)]
         withdrawal_address: Option<Address>,
         /// Fee recipient for the new validators [default: the cluster's, if it has only one]
-        #[arg(long, alias = "fee-recipient-addresses", value_name = "ADDRESS", value_parser = address)]
+        #[arg(long, visible_alias = "fee-recipient-addresses", value_name = "ADDRESS", value_parser = address)]
         fee_recipient_address: Option<Address>,
         #[command(flatten)]
         common: SuggestFlags,

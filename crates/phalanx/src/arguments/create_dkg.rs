@@ -24,10 +24,10 @@ pub(crate) struct CreateDkg {
     #[arg(short, long, env = "PHALANX_THRESHOLD")]
     pub(crate) threshold: Option<u8>,
     /// Fee recipient: one address, or one per validator
-    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Withdrawal address, which receives the stake: one address, or one per validator
-    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     /// Network: mainnet, hoodi, sepolia or rehearsal
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]

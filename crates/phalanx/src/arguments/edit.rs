@@ -27,10 +27,10 @@ pub(crate) struct AddValidators {
     #[arg(long, env = "PHALANX_NUM_VALIDATORS", default_value_t = 1)]
     pub(crate) num_validators: usize,
     /// Fee recipient: one address, or one per new validator
-    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Withdrawal address, which receives the stake: one address, or one per new validator
-    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     #[command(flatten)]
     pub(crate) common: EditFlags,

@@ -49,10 +49,10 @@ pub(crate) struct ClusterFlags {
     #[arg(long, env = "PHALANX_NODES", default_value_t = 4)]
     pub(crate) nodes: u8,
     /// Withdrawal address, which receives the stake: one address, or one per validator
-    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',')]
+    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',')]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     /// Fee recipient: one address, or one per validator [default: the withdrawal address; required for Lido]
-    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',')]
+    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',')]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Number of validators
     #[arg(long, env = "PHALANX_NUM_VALIDATORS", default_value_t = 1)]

@@ -1,20 +1,22 @@
 //! `phalanx config check`: shows a node's settings, and tests whether the node would start with them.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::ArgMatches;
 use indicatif::ProgressBar;
 use net::RelaySource;
+use serde::Serialize;
 use store::names;
 use telemetry::logging;
 use url::Url;
 
 use super::run::{config, verify_wallets};
-use crate::arguments::{Log, Run, Secret};
+use crate::arguments::{ConfigCheck, Log, Run, Secret};
 use crate::environment::{runtime, start_log};
 use crate::errors::WrongUsage;
-use crate::settings::Settings;
+use crate::settings::{Origin, Settings};
 use crate::terminal;
 
 pub(crate) const WOULD_NOT_START: &str = "the node would not start with this configuration";
@@ -25,22 +27,40 @@ pub(super) const IGNORES_LINES: u8 = 3;
 /// The maximum number of keystores listed in the error or warning about keystores that the node cannot use.
 const NAMED_KEYSTORES: usize = 5;
 
-/// Shows the node's non-default settings and the source of each, then does a trial startup.
-pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitCode> {
-    let given = settings.taken.iter().filter_map(|setting| settings.given(&setting.name));
-    let mut lines: Vec<String> = Vec::new();
-    for setting in given.filter(|setting| setting.name != "config-file") {
+/// The output of `--json`. Secrets are redacted.
+#[derive(Serialize)]
+struct Resolved<'a> {
+    settings: BTreeMap<&'a str, ResolvedSetting>,
+}
+
+#[derive(Serialize)]
+struct ResolvedSetting {
+    values: Vec<String>,
+    /// `None` for a default.
+    source: Option<String>,
+}
+
+/// Shows the node's settings and the source of each, then does a trial startup.
+pub(crate) fn check(
+    ConfigCheck { json, run: arguments }: ConfigCheck,
+    settings: &Settings,
+) -> anyhow::Result<ExitCode> {
+    let mut resolved = BTreeMap::new();
+    for setting in settings.taken.iter().filter(|setting| setting.name != "config-file") {
         let values = shown(&setting.name.replace('-', "_"), &settings.matches).unwrap_or_default();
-        lines.push(terminal::one_line(&format!(
-            "--{} {}    from {}",
-            setting.name,
-            values.join(","),
-            setting.origin
-        )));
+        let source = (setting.origin != Origin::Default).then(|| setting.origin.to_string());
+        resolved.insert(setting.name.as_str(), ResolvedSetting { values, source });
     }
-    lines.sort();
-    lines.dedup();
-    terminal::say(&lines.join("\n"))?;
+
+    if json {
+        terminal::say(&serde_json::to_string_pretty(&Resolved { settings: resolved })?)?;
+    } else {
+        let lines = resolved.iter().filter_map(|(name, ResolvedSetting { values, source })| {
+            Some(terminal::one_line(&format!("--{name} {}    from {}", values.join(","), source.as_ref()?)))
+        });
+        terminal::say(&Vec::from_iter(lines).join("\n"))?;
+    }
+
     let is_named = settings.given("lock-file").is_some();
     // A node that has lost its lock is no node that is yet to be made.
     let has_begun =

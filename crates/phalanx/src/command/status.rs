@@ -53,7 +53,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
         terminal::say(&paragraphs.join("\n\n"))?;
     }
 
-    Ok(if status.is_working() && !status.verdict.has_stop_ahead() {
+    Ok(if status.verdict.is_working && !status.verdict.has_stop_ahead() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

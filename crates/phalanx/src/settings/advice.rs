@@ -40,17 +40,18 @@ impl Settings {
         if let Some(advice) = for_lookalike(name) {
             return advice.to_owned();
         }
-        match self.similar_flag(name) {
+        match self.similar_flag("run", name) {
             Some(similar) => format!("The closest match is {similar}"),
             None => "`phalanx run --help` lists the settings".to_owned(),
         }
     }
 
-    /// Returns the `phalanx run` flag with the most similar spelling. This provokes a parse error, because clap exposes its suggestions
-    /// only in errors.
-    fn similar_flag(&self, name: &str) -> Option<String> {
-        let run = self.program.find_subcommand("run")?.clone();
-        let error = run.try_get_matches_from(["run", &format!("--{name}")]).err()?;
+    /// Returns the flag of `command` with the most similar spelling. This provokes a parse error, because clap exposes its suggestions only
+    /// in errors.
+    pub(super) fn similar_flag(&self, command: &str, name: &str) -> Option<String> {
+        let command =
+            command.split(' ').try_fold(&self.program, |outer, word| outer.find_subcommand(word))?;
+        let error = command.clone().try_get_matches_from(["phalanx", &format!("--{name}")]).err()?;
         match error.get(ContextKind::SuggestedArg)? {
             ContextValue::String(flag) => Some(flag.trim_start_matches('-').to_owned()),
             _ => None,

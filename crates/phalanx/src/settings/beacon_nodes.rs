@@ -1,28 +1,60 @@
 //! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-quorum`.
 //!
-//! Suppose that a config file has both a list and such a setting, and a flag overrides the list. The setting is then dropped with a
-//! warning.
-//!
-//! Earlier releases combined three settings with any list. For compatibility, these get a warning but are kept:
-//!
-//! - `beacon-node-headers`
-//! - `fallback-beacon-node-endpoints`
-//! - `spare-beacon-node-endpoints`
-//!
-//! That exception does not cover a `phalanx.toml` that Phalanx found by itself in the node's directory, because earlier releases did not
-//! look there.
+//! If a config file has both a list and such a setting, and a flag overrides the list, the setting is dropped with a warning. Charon's
+//! variables and file keep their headers and fallbacks, as they do in Charon.
 
 use clap::Arg;
+use store::config_file::HEADERS_FOR;
+use url::Url;
 
-use super::value::list;
+use super::value::{list, parsed};
 use super::{Setting, Settings};
+use crate::arguments::Secret;
 
 pub(super) const ENDPOINTS: &str = "beacon-node-endpoints";
-pub(super) const FALLBACKS: &str = "fallback-beacon-node-endpoints";
-pub(super) const SPARES: &str = "spare-beacon-node-endpoints";
+const FALLBACKS: &str = "fallback-beacon-node-endpoints";
+const SPARES: &str = "spare-beacon-node-endpoints";
 pub(super) const HEADERS: &str = "beacon-node-headers";
 
+/// Headers that may only go to the beacon nodes that their file lists under [`HEADERS_FOR`].
+pub(super) struct PinnedHeaders {
+    headers: Setting,
+    beacon_nodes: String,
+}
+
 impl Settings {
+    /// Takes pinned headers out of a file's settings, because the beacon nodes may come from any later source.
+    pub(super) fn hold_pinned_headers(&mut self, source: &mut Vec<Setting>) {
+        let Some(pin) = source.extract_if(.., |setting| setting.name == HEADERS_FOR).last() else { return };
+        let beacon_nodes = pin.value.to_string_lossy().into_owned();
+        for headers in source.extract_if(.., |setting| setting.name == HEADERS) {
+            self.pinned_headers.push(PinnedHeaders { headers, beacon_nodes: beacon_nodes.clone() });
+        }
+    }
+
+    pub(super) fn offer_pinned_headers(&mut self) -> anyhow::Result<()> {
+        for PinnedHeaders { headers, beacon_nodes } in std::mem::take(&mut self.pinned_headers) {
+            let allowed = self.urls(&beacon_nodes);
+            let used = [ENDPOINTS, FALLBACKS, SPARES].map(|name| self.urls(&self.joined(name)));
+            if self.is_settled(HEADERS) || used.iter().flatten().all(|url| allowed.contains(url)) {
+                self.offer(vec![headers])?;
+            } else {
+                self.warnings.push(format!(
+                    "{headers} is ignored, because {HEADERS_FOR} does not list all of the beacon nodes"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Parses a list of beacon nodes. An invalid list counts as empty.
+    fn urls(&self, text: &str) -> Vec<Url> {
+        let matches =
+            self.flag(ENDPOINTS).and_then(|flag| parsed(flag, list(flag, text, false).as_ref()).ok());
+        let urls = matches.iter().filter_map(|matches| matches.get_many::<Secret<Url>>("value")).flatten();
+        urls.map(|url| url.0.clone()).collect()
+    }
+
     pub(super) fn leave_out_for_other_beacon_nodes(&mut self, source: &mut Vec<Setting>) {
         let all = source.clone();
         source.retain(|setting| {
@@ -34,8 +66,7 @@ impl Settings {
                 return true;
             }
 
-            // Earlier releases combined these with any beacon nodes, but did not read the node's directory.
-            let counts = [HEADERS, FALLBACKS, SPARES].contains(&name) && setting.origin.node_file().is_none();
+            let counts = [HEADERS, FALLBACKS].contains(&name) && setting.origin.is_charons();
             self.warnings.push(if counts {
                 format!("{setting} still applies, although the beacon nodes configured with it have been overridden")
             } else {
@@ -50,7 +81,7 @@ impl Settings {
     ///
     /// For example, a file sets `beacon-node-endpoints` and `beacon-node-headers`, but a flag names other beacon nodes. The result for
     /// `beacon-node-headers` is then true.
-    pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
+    fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);
             Some(list(self.flag(name)?, &source.iter().rfind(is_it)?.value.to_string_lossy(), false))

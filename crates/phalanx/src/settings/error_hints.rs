@@ -10,7 +10,7 @@ use store::names;
 
 use super::Settings;
 use super::beacon_nodes::ENDPOINTS;
-use super::rules::Rule;
+use super::role::Role;
 
 pub(crate) const RESTORE: &str = "To restore a node from a backup: phalanx restore FILE";
 
@@ -57,16 +57,12 @@ impl Settings {
     ///
     /// - If the directory has no node's files, a missing cluster lock, slashing DB or node status becomes "No node found".
     /// - If a starting node finds its port taken, the error says whether the same node is, or may be, running already.
-    ///
-    /// Also adds a note about any flags remembered by Phalanx 0.7.0 that are still in effect, since one of them may be the cause.
-    pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
+    pub(crate) fn with_help(&self, error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
-        // The cause may be a flag that the operator has not typed this time.
-        error.help_lines.extend(self.unmigrated_note(&place.directory));
-        if place.has_node && *error.about == About::TakenPort && self.follows(Rule::StartsNode) {
+        if place.has_node && *error.about == About::TakenPort && self.starts_node() {
             return place.with_taken_port(error);
         }
-        if !place.is_vacant || self.follows(Rule::SetsUpNode) {
+        if !place.is_vacant || self.role() == Role::Up {
             return error;
         }
 
@@ -104,7 +100,7 @@ impl Settings {
     /// directory. Returns `None` for any other usage error.
     pub(crate) fn missing_node_to_set_up(&self, usage: &clap::Error) -> Option<Explanation> {
         let place = self.place()?;
-        if !place.is_vacant || !self.follows(Rule::SetsUpNode) || !self.lacks_beacon_node(usage) {
+        if !place.is_vacant || self.role() != Role::Up || !self.lacks_beacon_node(usage) {
             return None;
         }
 

@@ -1,198 +1,232 @@
 //! Reads config files, whose keys are flag names. Charon's config file is read from the same location as in Charon, so an existing Charon
 //! directory works unchanged.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use error_help::Explanation;
 use net::{PeerAddress, RelaySource};
 use saphyr_parser::{Event, Parser};
+use store::config_file::{self, Entry, flag_name};
+use store::migrations::escape_del;
 use store::names;
 
-use super::rules::Rule;
+use super::beacon_nodes::HEADERS;
+use super::location::CHOOSE;
+use super::own_paths::{Named, named_node, names_another_lock, own_paths};
 use super::{DEFAULT_PREFIX, Origin, Setting, Settings};
+use crate::errors::in_full;
 
 /// The names of Charon's config files, in priority order. Only the first one that exists is read.
-pub(super) const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "charon.yml"];
+const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "charon.yml"];
 
 /// File names that look like Phalanx config files but are never read. Finding one produces a warning.
-pub(super) const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx.yml"];
-
-/// The start of the config file that `phalanx up` writes into the node's directory.
-pub(crate) const MADE_BY_UP: &str = "# Made by `phalanx up`.";
-
-/// The maximum size of a config file.
-pub(super) const MAX_BYTES: u64 = 1 << 20;
+const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx.yml"];
 
 /// The maximum number of settings in one config file.
 const MAX_SETTINGS: usize = 1_000;
 
-/// A config file's key-value pairs, in file order. Lists are comma-separated.
-type Pairs = Vec<(String, String)>;
+/// The maximum number of broken lines that a command skips in one config file.
+const MAX_SKIPPED: usize = 32;
 
 impl Settings {
-    pub(super) fn read_file(&mut self, origin: Origin) -> anyhow::Result<()> {
-        let (Origin::File(path) | Origin::CharonFile(path) | Origin::NodeFile(path)) = &origin else {
-            return Ok(());
-        };
-        let is_yaml = origin.is_charons() && path.extension().is_none_or(|end| end != "toml");
-        let mut pairs = match if is_yaml { read_yaml(path) } else { read_toml(path, &mut self.warnings) } {
-            Err(error) if origin.node_file().is_some() && !self.follows(Rule::NeedsNodeFile) => {
-                self.report_mistake(&origin, crate::errors::in_full(&error));
+    /// Reads the file of `--config-file`, or else those in the working directory.
+    pub(super) fn read_files(&mut self) -> anyhow::Result<()> {
+        if let Some(named) = self.path("config-file") {
+            // The image names its file of defaults for every command. That must not hide the operator's files.
+            let has_only_defaults = self.read_named_file(&named)?;
+            if !has_only_defaults {
                 return Ok(());
             }
-            read => read?,
-        };
-        if pairs.len() > MAX_SETTINGS {
-            bail!(
-                "{} has {} settings; the limit for a config file is {MAX_SETTINGS}",
-                path.display(),
-                pairs.len()
-            );
         }
-        self.files.push(path.clone());
-        let own =
-            if origin.node_file().is_some() || self.is_of_up(path) { own_paths(&pairs) } else { Vec::new() };
-        let own_name = |key: &str| own.iter().find(|(flag, _)| *flag == key).map(|(_, name)| *name);
-        if self.path("config-file").as_ref() == Some(path) {
-            for (key, value) in &mut pairs {
-                let Some(name) = own_name(key) else { continue };
-                // A relative path stays relative, so that a node finds the file after its working directory is renamed.
-                *value = Path::new(".").join(path.with_file_name(name)).display().to_string();
+
+        let ours = Path::new(names::CONFIGURATION);
+        if ours.symlink_metadata().is_ok() && !self.has_read(ours) {
+            let origin = Origin::File(ours.into());
+            let reported = (self.warnings.len(), self.mistakes.len());
+            let (text, entries) = self.parse_file(&origin, ours)?;
+
+            // A node's own file is read later, and only if the command is about that node.
+            self.is_inside_node = self.is_of_own_node(ours, &entries)?;
+            if self.is_inside_node {
+                self.warnings.truncate(reported.0);
+                self.mistakes.truncate(reported.1);
+            } else {
+                self.offer_file(origin, ours, &text, entries)?;
             }
-        } else {
-            let is_elsewhere = names_another_lock(path, &pairs);
-            self.has_keystores_of_up |= own_name("validator-keys-dir").is_some();
-            let is_lost = |key: &str| key == "data-dir" || (key == "lock-file" && is_elsewhere);
-            for (key, _) in pairs.iter().filter(|(key, _)| origin.node_file().is_some() && is_lost(key)) {
+        }
+
+        let mut others =
+            OF_CHARON.iter().chain(&MISNAMED).filter(|name| Path::new(name).is_file()).peekable();
+        if let Some(charons) = others.next_if(|name| OF_CHARON.contains(name)) {
+            self.read_file(Origin::CharonFile(charons.into()))?;
+        }
+        let unread = |name| format!("ignoring {name}: move its settings to {}", names::CONFIGURATION);
+        self.warnings.extend(others.map(unread));
+        Ok(())
+    }
+
+    /// Returns true if the file has defaults, and nothing else.
+    fn read_named_file(&mut self, path: &Path) -> anyhow::Result<bool> {
+        let origin = Origin::File(path.into());
+        let (text, mut entries) = self.parse_file(&origin, path)?;
+        let has_only_defaults =
+            !entries.is_empty() && entries.iter().all(|entry| entry.name.starts_with(DEFAULT_PREFIX));
+
+        if self.is_of_own_node(path, &entries)? {
+            for (flag, name) in own_paths(&entries) {
+                // A relative path stays relative, so that a node finds the file after its working directory is renamed.
+                let own = Path::new(".").join(path.with_file_name(name)).display().to_string();
+                entries
+                    .iter_mut()
+                    .filter(|entry| entry.name == flag)
+                    .for_each(|entry| entry.items = vec![own.clone()]);
+            }
+        }
+        self.offer_file(origin, path, &text, entries)?;
+        Ok(has_only_defaults)
+    }
+
+    fn is_of_own_node(&self, path: &Path, entries: &[Entry]) -> anyhow::Result<bool> {
+        if !self.has_directory() {
+            return Ok(false);
+        }
+
+        let named = named_node(path, entries);
+        ensure!(
+            named != Named::Unclear || self.get("data-dir").or(self.get("lock-file")).is_some(),
+            Explanation::new(format!(
+                "{} is in one node's directory, but its lock-file points to another",
+                path.display()
+            ))
+            .help(format!("{CHOOSE}, or correct the paths in that file"))
+        );
+        Ok(named != Named::Other)
+    }
+
+    pub(super) fn read_file(&mut self, origin: Origin) -> anyhow::Result<()> {
+        let Some(path) = origin.file().cloned() else { return Ok(()) };
+        let (text, mut entries) = self.parse_file(&origin, &path)?;
+
+        if origin.node_file().is_some() {
+            let is_elsewhere = names_another_lock(&path, &entries);
+            ensure!(
+                !(is_elsewhere && self.starts_node() && self.given("lock-file").is_none()),
+                Explanation::new(format!("lock-file in {origin} is not the cluster lock in that directory"))
+                    .help("delete the line, or pass the file with --config-file")
+            );
+            for entry in entries
+                .iter()
+                .filter(|entry| entry.name == "data-dir" || (entry.name == "lock-file" && is_elsewhere))
+            {
                 self.warnings.push(format!(
-                    "ignoring {key} in {origin}: the file is already in the data directory. The setting only applies if you pass the \
-                     file with --config-file"
+                    "ignoring {} in {origin}: the file is already in the data directory. The setting only applies if you pass the file \
+                     with --config-file",
+                    entry.name
                 ));
             }
-            pairs.retain(|(key, _)| own_name(key).is_none());
+
+            let own = own_paths(&entries);
+            self.has_keystores_of_up |= own.iter().any(|(flag, _)| *flag == "validator-keys-dir");
+            entries.retain(|entry| own.iter().all(|(flag, _)| *flag != entry.name));
         }
+        self.offer_file(origin, &path, &text, entries)
+    }
+
+    fn offer_file(
+        &mut self,
+        origin: Origin,
+        path: &Path,
+        text: &str,
+        mut entries: Vec<Entry>,
+    ) -> anyhow::Result<()> {
+        self.migration.hold(path, text, &mut entries);
+        self.files.push(origin.clone());
+        self.offer_entries(entries, &origin)
+    }
+
+    pub(super) fn offer_entries(&mut self, entries: Vec<Entry>, origin: &Origin) -> anyhow::Result<()> {
         let mut settings = Vec::new();
-        for (key, value) in &pairs {
-            match key.strip_prefix(DEFAULT_PREFIX) {
+        for Entry { name, items } in entries {
+            let value = joined(origin, &name, items, &mut self.warnings);
+            match name.strip_prefix(DEFAULT_PREFIX) {
                 Some(name) => self.package_defaults.push(Setting::new(name, value, origin.clone())),
-                None => settings.push(Setting::new(key, value, origin.clone())),
+                None => settings.push(Setting::new(&name, value, origin.clone())),
             }
         }
-        self.defer_migrated_lines(path, &mut settings);
+
+        self.hold_pinned_headers(&mut settings);
         self.offer(settings)
     }
 
-    /// Returns true if `path` is a config file that `phalanx up` wrote, its directory contains a cluster lock, and its `lock-file` setting
-    /// does not name a different lock. Always false for a command that has no `--lock-file` flag.
-    pub(super) fn is_of_up(&self, path: &Path) -> bool {
-        self.flag("lock-file").is_some()
-            && path.with_file_name(names::LOCK).exists()
-            && read(path).is_ok_and(|text| text.starts_with(MADE_BY_UP))
-            && !read_toml(path, &mut Vec::new()).is_ok_and(|pairs| names_another_lock(path, &pairs))
-    }
-}
+    /// Returns the file's text and its settings.
+    pub(super) fn parse_file(
+        &mut self,
+        origin: &Origin,
+        path: &Path,
+    ) -> anyhow::Result<(String, Vec<Entry>)> {
+        let is_yaml = origin.is_charons() && path.extension().is_none_or(|end| end != "toml");
+        let text = config_file::read(path).map(|text| escape_del(&text));
+        // In a file that is not only the node's, a readable line may be one that the command must not miss.
+        let can_do_without = if text.is_ok() { origin.node_file().is_some() } else { origin.is_of_node() };
 
-pub(super) fn has_only_defaults(path: &Path) -> bool {
-    read_toml(path, &mut Vec::new())
-        .is_ok_and(|pairs| pairs.iter().all(|(key, _)| key.starts_with(DEFAULT_PREFIX)))
-}
-
-fn lock_in(pairs: &Pairs) -> Option<&Path> {
-    pairs.iter().find(|(key, _)| key == "lock-file").map(|(_, value)| Path::new(value))
-}
-
-/// Returns true if the `lock-file` setting in the config file `file` names a different cluster lock than the `cluster-lock.json` next to
-/// `file`.
-///
-/// A lock with another file name always counts as different. Otherwise the contents are compared, not the paths. So in a copy of a node's
-/// directory, a setting that still points at the original lock does not count as different.
-fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
-    let own = || std::fs::read(file.with_file_name(names::LOCK)).ok();
-    lock_in(pairs).is_some_and(|lock| {
-        !lock.ends_with(names::LOCK) || std::fs::read(lock).is_ok_and(|named| Some(named) != own())
-    })
-}
-
-/// Finds the path settings in a config file that follow the standard layout of a node's directory. Returns pairs of setting name and file
-/// name.
-///
-/// `lock-file` qualifies if it points to a `cluster-lock.json`. `private-key-file` and `validator-keys-dir` qualify if they point to their
-/// standard names in that lock's directory.
-///
-/// `phalanx up` writes such paths. They go stale if the node's directory is copied or moved. So the caller should ignore the written
-/// directory, and look for each file name in the config file's own directory.
-fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
-    let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
-    let all = [
-        ("lock-file", names::LOCK),
-        ("private-key-file", names::PRIVATE_KEY),
-        ("validator-keys-dir", names::KEYSTORES),
-    ];
-    let is_own = |(flag, name): &(&str, &str)| {
-        pairs.iter().any(|(key, value)| key == flag && *Path::new(value) == lock.with_file_name(name))
-    };
-    all.into_iter().filter(is_own).collect()
-}
-
-pub(super) fn is_same(one: &Path, other: &Path) -> bool {
-    one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
-}
-
-/// Quotes text as a TOML string, which is a JSON string with DEL escaped as well.
-pub(crate) fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
-}
-
-pub(super) fn read(path: &Path) -> anyhow::Result<String> {
-    let cannot_read = || format!("cannot read config file {}", path.display());
-    let length = std::fs::metadata(path).with_context(cannot_read)?.len();
-    if length > MAX_BYTES {
-        bail!("{} is {length} bytes; the limit for a config file is {MAX_BYTES}", path.display());
-    }
-    let bytes = std::fs::read(path).with_context(cannot_read)?;
-    Ok(cluster::text::decode(&bytes).with_context(cannot_read)?.into_owned())
-}
-
-pub(super) fn read_toml(path: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
-    parse_toml(path, &read(path)?, warnings)
-}
-
-/// Parses the text of a TOML config file. `path` is only used in messages.
-pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
-    // TOML wants this character escaped, which `phalanx up` has not always done in the addresses of other operators.
-    let text = text.replace('\u{7f}', "\\u007f");
-    // The parser's own text quotes the line, which may have a secret.
-    let table: BTreeMap<toml::Spanned<String>, toml::Value> = toml::from_str(&text).map_err(|error| {
-        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-        let line = before.filter(|byte| *byte == b'\n').count() + 1;
-        anyhow::anyhow!("{} is not valid TOML: line {line}: {}", path.display(), error.message())
-    })?;
-    let mut table: Vec<_> = table.into_iter().collect();
-    table.sort_by_key(|(key, _)| key.span().start);
-    let setting = |(key, value): (toml::Spanned<String>, toml::Value)| {
-        let key = key.into_inner();
-        let value = match value {
-            toml::Value::Array(items) => {
-                let items = items.into_iter().map(toml_scalar).collect::<Option<Vec<_>>>();
-                items.map(|items| joined(path, &flag_name(&key), items, warnings))
+        let parsed = text.map_err(anyhow::Error::from).and_then(|text| {
+            let entries = if is_yaml { parse_yaml(path, &text)? } else { self.parse_toml(origin, &text)? };
+            let count = entries.len();
+            ensure!(
+                count <= MAX_SETTINGS,
+                "{origin} has {count} settings; the limit for a config file is {MAX_SETTINGS}"
+            );
+            Ok((text, entries))
+        });
+        match parsed {
+            Err(error) if can_do_without && self.has_directory() && !self.describes_node() => {
+                self.report_mistake(origin, in_full(&error));
+                Ok(Default::default())
             }
-            value => toml_scalar(value),
-        };
-        let value = value
-            .with_context(|| format!("{}: {key} must be a value or a list of values", path.display()))?;
-        if value.contains('\0') {
-            bail!("{}: the value of {key} contains a NUL character; remove it", path.display());
+            parsed => parsed,
         }
-        Ok((flag_name(&key), value))
-    };
-    table.into_iter().map(setting).collect()
+    }
+
+    /// Leaves out the broken lines that the command can do without.
+    fn parse_toml(&mut self, origin: &Origin, text: &str) -> anyhow::Result<Vec<Entry>> {
+        let mut result = config_file::parse(text);
+        let invalid = match &result {
+            Ok(_) => return Ok(result?),
+            Err(error) => format!("{origin} is not valid TOML: {error}"),
+        };
+
+        let mut lines = Vec::from_iter(text.lines());
+        let mut skipped = Vec::new();
+        while let Err(error) = &result {
+            // An unclosed list is only noticed after its last line.
+            let broken = lines.iter().take(error.line).rposition(|line| !line.trim().is_empty());
+            let line = broken.map_or("", |at| std::mem::take(&mut lines[at]));
+            let key = flag_name(line.split(['=', ':']).next().unwrap_or_default().trim());
+            ensure!(skipped.len() < MAX_SKIPPED && self.can_skip_line(&key, origin), invalid);
+
+            skipped.push(key);
+            result = config_file::parse(&lines.join("\n"));
+        }
+
+        // Without their beacon nodes, the headers could go to others.
+        let mut entries = result?;
+        entries.retain(|entry| entry.name != HEADERS || !skipped.iter().any(|key| key.contains("beacon")));
+        self.report_mistake(origin, format!("{invalid}. The node will not start until you fix this"));
+        Ok(entries)
+    }
+}
+
+/// Returns the values in a TOML file by flag name, or none if it is unreadable.
+pub(super) fn values_in(path: &Path) -> impl Iterator<Item = (String, String)> + use<> {
+    let text = escape_del(&config_file::read(path).unwrap_or_default());
+    config_file::parse(&text).unwrap_or_default().into_iter().map(|entry| (entry.name.clone(), entry.value()))
 }
 
 /// Joins a list setting's items with commas. Drops any peer or relay address that could not be parsed back from the joined list, for
 /// example because it contains a comma. Another operator may have sent that address to `phalanx up`, and must not be able to stop this node
 /// from starting.
-fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<String>) -> String {
+fn joined(origin: &Origin, flag: &str, mut items: Vec<String>, warnings: &mut Vec<String>) -> String {
     let is_odd = |character: char| character == ',' || character.is_control() || character.is_whitespace();
     let is_relay = |text: &str| text.parse::<RelaySource>().is_ok();
     let breaks_list = |item: &str| match flag {
@@ -209,33 +243,21 @@ fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<St
     items.retain(|item| !breaks_list(item));
     if items.len() < count {
         warnings.push(format!(
-            "{}: ignoring an address in {flag} that contains a comma, space or control character. Remove it",
-            path.display()
+            "{origin}: ignoring an address in {flag} that contains a comma, space or control character. Remove it"
         ));
     }
     items.join(",")
 }
 
-fn toml_scalar(value: toml::Value) -> Option<String> {
-    match value {
-        toml::Value::String(text) => Some(text),
-        toml::Value::Integer(number) => Some(number.to_string()),
-        toml::Value::Float(number) => Some(number.to_string()),
-        toml::Value::Boolean(is_set) => Some(is_set.to_string()),
-        _ => None,
-    }
-}
-
-/// Reads a YAML config file. Values are kept as raw text, because YAML would parse an unquoted address as a number.
-fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
-    let text = read(path)?;
+/// Parses a YAML config file. Values are kept as raw text, because YAML would parse an unquoted address as a number.
+fn parse_yaml(path: &Path, text: &str) -> anyhow::Result<Vec<Entry>> {
     let flat = || format!("{}: each setting must be a value or a list of values", path.display());
     let mut settings = Vec::new();
     let mut key = None::<String>;
     let mut list = None::<Vec<String>>;
     let is_null = |value: &str| ["~", "null", "Null", "NULL"].contains(&value);
     let mut depth = 0;
-    for event in Parser::new_from_str(&text) {
+    for event in Parser::new_from_str(text) {
         let (event, _) = event.with_context(|| format!("{} is not valid YAML", path.display()))?;
         match event {
             Event::MappingStart(..) if depth == 0 => depth = 1,
@@ -244,14 +266,18 @@ fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
                     items.push(if is_null(&value) { String::new() } else { value.into_owned() });
                     key = known;
                 }
-                (None, Some(key)) if is_null(&value) => settings.push((flag_name(&key), String::new())),
-                (None, Some(key)) => settings.push((flag_name(&key), value.into_owned())),
+                (None, Some(key)) if is_null(&value) => {
+                    settings.push(Entry { name: flag_name(&key), items: Vec::new() })
+                }
+                (None, Some(key)) => {
+                    settings.push(Entry { name: flag_name(&key), items: vec![value.into_owned()] })
+                }
                 (None, None) => key = Some(value.into_owned()),
             },
             Event::SequenceStart(..) if key.is_some() && list.is_none() => list = Some(Vec::new()),
             Event::SequenceEnd => {
                 let (key, items) = key.take().zip(list.take()).with_context(flat)?;
-                settings.push((flag_name(&key), items.join(",")));
+                settings.push(Entry { name: flag_name(&key), items });
             }
             Event::MappingStart(..) | Event::SequenceStart(..) | Event::Alias(_) => bail!(flat()),
             // An empty file, or one with comments only.
@@ -263,23 +289,22 @@ fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
     Ok(settings)
 }
 
-pub(super) fn flag_name(key: &str) -> String {
-    key.trim_start_matches("--").to_lowercase().replace('_', "-")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read_toml(path: &Path) -> anyhow::Result<Pairs> {
-        super::read_toml(path, &mut Vec::new())
-    }
+    fn settings(name: &str, text: &str) -> Result<String, String> {
+        let place = tempfile::tempdir().expect("a directory");
+        let path = place.path().join(name);
+        std::fs::write(&path, text).expect("written");
 
-    fn settings(read: fn(&Path) -> anyhow::Result<Pairs>, text: &str) -> Result<String, String> {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        std::fs::write(file.path(), text).expect("written");
-        let settings = read(file.path()).map_err(|error| format!("{error:#}"))?;
-        Ok(settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
+        let origin = Origin::CharonFile(path.clone());
+        let (_, entries) =
+            Settings::new().parse_file(&origin, &path).map_err(|error| format!("{error:#}"))?;
+        let shown = entries.into_iter().map(|Entry { name, items }| {
+            format!("{name}={}", joined(&origin, &name, items, &mut Vec::new()))
+        });
+        Ok(Vec::from_iter(shown).join(" "))
     }
 
     #[test]
@@ -287,21 +312,21 @@ mod tests {
         let toml =
             "builder-api = true\nrecord_minutes = 5\nbeacon-node-endpoints = [\"http://a\", \"http://b\"]\n";
         assert_eq!(
-            settings(read_toml, toml).expect("valid"),
+            settings("a.toml", toml).expect("valid"),
             "builder-api=true record-minutes=5 beacon-node-endpoints=http://a,http://b"
         );
         let yaml = "# node 1\nbuilder-api: true\nfee: 0x00000000219ab540356cbb839cbe05303d7705fa\nlist:\n  - a\n  - 2\nflow: [b, c]\nempty:\n";
         assert_eq!(
-            settings(read_yaml, yaml).expect("valid"),
+            settings("a.yaml", yaml).expect("valid"),
             "builder-api=true fee=0x00000000219ab540356cbb839cbe05303d7705fa list=a,2 flow=b,c empty="
         );
         let json = r#"{"builder-api": true, "beacon-node-endpoints": ["http://a", "http://b"]}"#;
         assert_eq!(
-            settings(read_yaml, json).expect("valid"),
+            settings("a.yaml", json).expect("valid"),
             "builder-api=true beacon-node-endpoints=http://a,http://b"
         );
         for empty in ["", "# nothing\n", "---\n"] {
-            assert_eq!(settings(read_yaml, empty).as_deref(), Ok(""), "{empty:?}");
+            assert_eq!(settings("a.yaml", empty).as_deref(), Ok(""), "{empty:?}");
         }
     }
 
@@ -310,13 +335,8 @@ mod tests {
         let toml = r#"p2p-peers = ["1=a:1,2=/ip4/192.0.2.1/tcp/1", "1=/dns/a/tcp/1,3=b:2"]
             p2p-relays = ["https://a,https://b"]"#;
         assert_eq!(
-            settings(read_toml, toml).expect("valid"),
+            settings("a.toml", toml).expect("valid"),
             "p2p-peers=1=a:1,2=/ip4/192.0.2.1/tcp/1,1=/dns/a/tcp/1,3=b:2 p2p-relays=https://a,https://b"
-        );
-        assert!(
-            settings(read_toml, r#"nickname = "a\u0000""#)
-                .expect_err("no variable can hold it")
-                .contains("NUL")
         );
     }
 
@@ -325,12 +345,12 @@ mod tests {
         for text in
             ["run:\n  builder-api: true\n", "- a\n", "a: [[b]]\n", "a: &x 1\nb: *x\n", "just text", "a: {b"]
         {
-            assert!(settings(read_yaml, text).is_err(), "{text:?}");
+            assert!(settings("a.yaml", text).is_err(), "{text:?}");
         }
         for text in ["[run]\nbuilder-api = true\n", "a = [[1]]\n", "a = 1\na = 2\n", "a"] {
-            assert!(settings(read_toml, text).is_err(), "{text:?}");
+            assert!(settings("a.toml", text).is_err(), "{text:?}");
         }
-        let long = format!("a: {}", "x".repeat(MAX_BYTES as usize));
-        assert!(settings(read_yaml, &long).expect_err("too long").contains("the limit for a config file"));
+        let long = format!("a: {}", "x".repeat(config_file::MAX_BYTES));
+        assert!(settings("a.yaml", &long).expect_err("too long").contains("exceeds the limit"));
     }
 }

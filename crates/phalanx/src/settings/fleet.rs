@@ -6,16 +6,18 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use store::config_file::{flag_name, quoted};
+use store::last_start::LastStart;
 use store::names;
 
-use super::file::{flag_name, quoted, read_toml};
-use super::last_start::record::LastStart;
-use super::rules::Rule;
+use super::beacon_nodes::ENDPOINTS;
+use super::file::values_in;
 use super::{Origin, Setting, Settings};
 use crate::arguments::values::listen_address;
 use crate::fleet::{Fleet, Ports};
 
 const MONITORING: &str = "monitoring-address";
+const ADDRESSES: [&str; 4] = ["p2p-tcp-address", "p2p-udp-address", MONITORING, "validator-api-address"];
 
 /// The settings that must be unique to each node, and so are ignored in `fleet.toml`.
 pub(crate) const OF_ONE_NODE: [&str; 12] = [
@@ -48,22 +50,22 @@ impl Settings {
         } else {
             fleet.ports().map(|all| all.get(&name).copied())
         };
-        let (pairs, ports) = match read_toml(&path, &mut self.warnings).and_then(|pairs| Ok((pairs, ports?)))
-        {
-            Err(error) if !starts && !self.follows(Rule::NeedsNodeFile) => {
+        let ports = match ports {
+            Err(error) if !self.describes_node() => {
                 self.warnings.push(crate::errors::in_full(&error));
-                return Ok(());
+                None
             }
-            read => read?,
+            ports => ports?,
         };
-        let common =
-            pairs.iter().map(|(key, value)| Setting::new(key, value, Origin::NodeFile(path.clone())));
-        let (own, common): (Vec<_>, Vec<_>) =
-            common.partition(|setting| OF_ONE_NODE.contains(&setting.name.as_str()));
-        self.warnings.extend(
-            own.iter().map(|setting| format!("ignoring {setting}, because each node needs its own value")),
-        );
-        self.offer(common)?;
+
+        let origin = Origin::NodeFile(path.clone());
+        let (_, mut entries) = self.parse_file(&origin, &path)?;
+        for entry in entries.extract_if(.., |entry| OF_ONE_NODE.contains(&entry.name.as_str())) {
+            self.warnings
+                .push(format!("ignoring {} in {origin}, because each node needs its own value", entry.name));
+        }
+        self.offer_entries(entries, &origin)?;
+
         let addresses = ports.into_iter().flat_map(|ports| {
             [
                 ("p2p-tcp-address", ports.peers()),
@@ -93,9 +95,27 @@ pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Opti
 /// Returns the addresses that the node's `phalanx.toml` and `last-start.toml` set for these flags.
 fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
     let mut settings = LastStart::read_or_default(directory).values;
-    settings.extend(read_toml(&directory.join(names::CONFIGURATION), &mut Vec::new()).unwrap_or_default());
+    settings.extend(values_in(&directory.join(names::CONFIGURATION)));
     let lists = flags.iter().filter_map(|flag| settings.get(*flag));
     lists.flat_map(|list| list.split(',')).filter_map(|address| listen_address(address).ok()).collect()
+}
+
+/// Forgets the saved listen addresses of a node that has just joined the fleet, if its next start will not reuse them. The fleet's commands
+/// would otherwise look for the node at those addresses. Returns their flags.
+pub(crate) fn forget_unused_addresses(fleet: &Fleet, directory: &Path) -> anyhow::Result<Vec<&'static str>> {
+    let mut configured =
+        values_in(&fleet.settings_file()).chain(values_in(&directory.join(names::CONFIGURATION)));
+    if !configured.any(|(name, _)| name == ENDPOINTS || name == "beacon-node") {
+        return Ok(Vec::new());
+    }
+
+    let mut saved = LastStart::read_or_default(directory);
+    let mut flags = ADDRESSES.to_vec();
+    flags.retain(|flag| !saved.is_kept(flag) && saved.values.remove(*flag).is_some());
+    if !flags.is_empty() {
+        saved.write(directory)?;
+    }
+    Ok(flags)
 }
 
 /// The result of merging a backed-up `fleet.toml` into the current one.

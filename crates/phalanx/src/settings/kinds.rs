@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use eth::{PublicKeyBytes, ValidatorIndex};
 use staking::validator_status::Named;
+use store::config_file::quoted;
 use telemetry::alerts::Receiver;
 use url::Url;
 

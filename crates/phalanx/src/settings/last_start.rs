@@ -11,24 +11,20 @@
 //!
 //! A warning names each saved setting that the operator may have dropped by accident.
 
-pub(super) mod migrated_lines;
-mod migration;
-pub(super) mod record;
-
 use std::collections::BTreeSet;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, absolute};
 
 use clap::Arg;
+use store::last_start::LastStart;
 use store::names;
 
-use self::record::LastStart;
 use super::beacon_nodes::ENDPOINTS;
 use super::file;
-use super::rules::Rule;
+use super::role::Role;
 use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
 use crate::arguments::protections;
+use crate::errors::explain;
 
 /// The flags that are never saved in `last-start.toml`.
 ///
@@ -51,44 +47,45 @@ impl Settings {
     /// missing or unreadable, or if the node is being configured afresh. Returns true otherwise.
     ///
     /// A command that starts the node counts as a fresh configuration if the operator names a beacon node. The saved settings are then
-    /// dropped, with one exception. If `phalanx up` follows a start by `up`, it keeps:
-    ///
-    /// - The alert settings that were passed as command-line flags.
-    /// - The flags remembered by Phalanx 0.7.0 that are not in `phalanx.toml` yet.
+    /// dropped. The exception is `phalanx up` after a start by `up`, which keeps the alert flags.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
-        let last = match LastStart::read(directory, &mut self.warnings) {
+        let repeats = !self.starts_node() || self.get(ENDPOINTS).is_none();
+        self.last_start = match LastStart::read(directory).map_err(anyhow::Error::from) {
             Ok(Some(last)) => last,
             Ok(None) => return Ok(false),
+            Err(error) if repeats && self.starts_node() => {
+                return Err(explain(&error)
+                    .help("or start once with all of the node's flags, including --beacon-node")
+                    .into());
+            }
             Err(error) => {
                 self.warnings.push(crate::errors::in_full(&error));
                 return Ok(false);
             }
         };
-        self.last_start = last.clone();
 
-        let is_complete = self.get(ENDPOINTS).is_some();
-        let repeats = !self.follows(Rule::StartsNode) || !is_complete;
-        let acts_as_up = self.follows(Rule::SetsUpNode) || self.follows(Rule::FollowsLastStart);
-        let mut values = last.values.clone();
-        let mut unmigrated = BTreeSet::new();
-        if repeats {
-            values.retain(|name, value| self.reuses(name, value, directory));
-        } else if acts_as_up && self.was_started_by_up() {
-            unmigrated = self.flags_kept_by_0_7(&last, directory);
-            unmigrated.retain(|name| !CARRIED_OVER.contains(&name.as_str()));
-            let is_alert_flag =
-                |name: &String| CARRIED_OVER.contains(&name.as_str()) && last.from_flags.contains(name);
-            values.retain(|name, _| is_alert_flag(name) || unmigrated.contains(name));
-        } else {
-            values.clear();
+        let mut carried = BTreeSet::new();
+        if matches!(self.role(), Role::Up | Role::ConfigCheck) && self.was_started_by_up() {
+            let start = self.start();
+            carried.clone_from(self.migration.keep_flags(&self.last_start, directory, &start));
+            carried.extend(
+                self.last_start
+                    .from_flags
+                    .iter()
+                    .filter(|name| CARRIED_OVER.contains(&name.as_str()))
+                    .cloned(),
+            );
         }
-        values.retain(|name, _| !NOT_SAVED.contains(&name.as_str()));
+
+        let mut values = self.last_start.values.clone();
+        values.retain(|name, value| {
+            let is_carried = carried.contains(name) && !self.turns_protection_off(name, value);
+            !NOT_SAVED.contains(&name.as_str())
+                && if repeats { self.reuses(name, value, directory) } else { is_carried }
+        });
 
         let origin = Origin::LastStart(directory.join(names::LAST_START));
         self.offer(values.iter().map(|(name, value)| Setting::new(name, value, origin.clone())).collect())?;
-
-        unmigrated.retain(|name| self.get(name).is_some());
-        self.unmigrated = unmigrated;
         Ok(repeats)
     }
 
@@ -111,13 +108,12 @@ impl Settings {
         if name.contains("beacon-node") && has_others {
             return false;
         }
-        if !self.follows(Rule::StartsNode) {
+        if !self.starts_node() {
             return true;
         }
 
         // The operator may have removed it from the file since.
-        let own_file = directory.join(names::CONFIGURATION);
-        if last.from_files.contains(name) && self.files.iter().any(|read| !file::is_same(read, &own_file)) {
+        if last.from_files.contains(name) && self.files.iter().any(|read| !read.is_own_file(directory)) {
             return false;
         }
         // A service that uses `run` leaves the keystores to a validator client, also after a set-up by `up`.
@@ -136,8 +132,7 @@ impl Settings {
 
     /// Returns true if the node was last started by `phalanx up`.
     ///
-    /// Early releases did not record the command, so there is a second test. `up` sets `validator-keys-dir` by default, whereas `phalanx
-    /// run` normally leaves it unset. If `up` created the node, a saved `validator-keys-dir` is therefore taken to mean `up`.
+    /// A `phalanx run` that signed with the keystores which `up` had set up counts too.
     pub(super) fn was_started_by_up(&self) -> bool {
         self.last_start.is_by_up
             || (self.has_keystores_of_up && self.last_start.values.contains_key("validator-keys-dir"))
@@ -148,7 +143,7 @@ impl Settings {
     ///
     /// Call this after the defaults are set. `last-start.toml` contains default values too, and those would otherwise look lost.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path, repeats: bool) {
-        if !self.follows(Rule::StartsNode) {
+        if !self.starts_node() {
             return;
         }
         let own_file = directory.join(names::CONFIGURATION);
@@ -171,9 +166,6 @@ impl Settings {
             ));
         }
 
-        if self.is_one_of(&["config check"]) {
-            warnings.extend(self.unmigrated_note(directory));
-        }
         self.warnings.extend(warnings);
     }
 
@@ -216,7 +208,7 @@ impl Settings {
     /// yet.
     pub(crate) fn is_mistyped_path(&self, file: &Path) -> bool {
         let Some(directory) = self.path("data-dir") else { return false };
-        if !self.follows(Rule::StartsNode) {
+        if !self.starts_node() {
             return false;
         }
         let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
@@ -253,30 +245,18 @@ impl Settings {
             return true;
         }
         let directory = self.path("data-dir").unwrap_or_default();
-        let own_file = file::read_toml(&directory.join(names::CONFIGURATION), &mut Vec::new());
-        let mut saved = self.last_start.values.clone().into_iter().chain(own_file.unwrap_or_default());
+        let own_file = file::values_in(&directory.join(names::CONFIGURATION));
+        let mut saved = self.last_start.values.clone().into_iter().chain(own_file);
         let own = saved.find(|(name, _)| name == FLAG).map(|(_, value)| value);
-        file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
+        store::config_file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
     }
 
-    /// Writes `last-start.toml`, readable only by its owner because URLs and headers may contain secrets. A failure is only logged, since
-    /// the node can run without the file.
+    /// Writes `last-start.toml`, and finishes the directory's migration. A failure is only logged, since the node can run without either.
     pub(crate) fn save(&self) {
         let Some(directory) = self.path("data-dir") else { return };
-        let path = directory.join(names::LAST_START);
-        self.log_reused_flags(&path);
+        self.log_reused_flags(&directory.join(names::LAST_START));
 
-        let mut start = self.to_save(&directory);
-        self.comment_out_outdated_lines(&directory);
-        if self.unmigrated.is_empty() {
-            self.postpone_migration(&mut start);
-        } else {
-            self.migrate(&mut start, &directory);
-        }
-
-        // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
-        let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));
-        if let Err(error) = store::directory::replace_file(&path, start.to_toml().as_bytes(), 0o600) {
+        if let Err(error) = self.migration.commit(&directory, self.to_save(&directory)) {
             tracing::info!(topic = "cmd", %error, "Failed to save settings; other commands will need the same flags");
         }
     }
@@ -289,7 +269,7 @@ impl Settings {
         }
 
         names.retain(|name| {
-            name != ENDPOINTS && self.last_start.from_flags.contains(name) && !self.unmigrated.contains(name)
+            name != ENDPOINTS && self.last_start.from_flags.contains(name) && !self.migration.keeps(name)
         });
         if !names.is_empty() {
             tracing::info!(
@@ -303,7 +283,8 @@ impl Settings {
 
     fn to_save(&self, directory: &Path) -> LastStart {
         let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.into());
-        let mut start = LastStart { is_by_up: self.follows(Rule::SetsUpNode), ..LastStart::default() };
+        let mut start = LastStart::default();
+        start.is_by_up = self.role() == Role::Up;
         for Setting { name, value, origin } in &self.taken {
             // Every command reads the node's own file anyway. The beacon nodes are still saved, to record which ones the saved headers are
             // for.
@@ -348,7 +329,7 @@ impl Origin {
     fn is_own_file(&self, directory: &Path) -> bool {
         match self {
             Origin::File(path) | Origin::NodeFile(path) => {
-                file::is_same(path, &directory.join(names::CONFIGURATION))
+                store::config_file::is_same(path, &directory.join(names::CONFIGURATION))
             }
             _ => false,
         }

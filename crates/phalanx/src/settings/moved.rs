@@ -5,12 +5,10 @@ use std::path::Path;
 
 use clap::CommandFactory;
 use setup::backup::{self, Backup};
-use store::names;
+use store::config_file::{flag_name, quoted};
+use store::{migrations, names};
 use toml::{Spanned, Value};
 
-use super::file::{flag_name, quoted};
-use super::last_start::migrated_lines::{MARK, checksum, without_machine_addresses};
-use super::last_start::record::{mark_restored, with_unmigrated_flags};
 use super::value::is_path;
 use crate::arguments::Arguments;
 
@@ -25,53 +23,23 @@ const SHORTCUTS: [&str; 2] = ["trust-ledger", "doppelganger-epochs"];
 /// Rewrites the config files in `backup` for the directory that the node is being restored into. Returns a warning for each setting that is
 /// dropped.
 pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for name in [names::CONFIGURATION, names::LAST_START] {
-        let Some(bytes) = backup.file(name) else { continue };
-        let text = cluster::text::decode(bytes).ok();
-        let (text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
-            Some((text, lost)) => (text, lost),
-            None => (String::new(), vec!["the content (invalid TOML)".to_owned()]),
-        };
+    let files = [names::CONFIGURATION, names::LAST_START];
+    // A file that is not text is reported below, as invalid TOML.
+    let [mut own, mut last_start] = files.map(|name| {
+        let bytes = backup.file(name).unwrap_or_default();
+        cluster::text::decode(bytes).map_or_else(|_| "\0".to_owned(), String::from)
+    });
+    let lost = migrations::for_restore(&mut own, &mut last_start);
+    let mut warnings =
+        Vec::from_iter(lost.iter().map(|what| format!("{}: {what} was not restored", names::CONFIGURATION)));
+
+    for (name, text) in files.into_iter().zip([own, last_start]) {
+        let (text, lost) = adapted(&text, |flag| place_of(flag, backup))
+            .unwrap_or_else(|| (String::new(), vec!["the content (invalid TOML)".to_owned()]));
         warnings.extend(lost.iter().map(|what| format!("{name}: {what} was not restored")));
         backup.replace(name, text.into_bytes());
     }
-
-    let text_of = |name| backup.file(name).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-    let (mut own, mut last_start) = (text_of(names::CONFIGURATION), text_of(names::LAST_START));
-    let lost = unmigrate_addresses(own.as_mut(), last_start.as_mut());
-    warnings.extend(lost.iter().map(|what| format!("{}: {what} was not restored", names::CONFIGURATION)));
-    last_start.iter_mut().for_each(mark_restored);
-    for (name, text) in [(names::CONFIGURATION, own), (names::LAST_START, last_start)] {
-        if let Some(text) = text {
-            backup.replace(name, text.into_bytes());
-        }
-    }
     warnings
-}
-
-/// Moves listen and external addresses from a backup's `phalanx.toml` (`own`) to its `last-start.toml` (`last_start`). Only lines that the
-/// upgrade from Phalanx 0.7.0 generated are moved, not lines that the operator wrote.
-///
-/// The backup may be restored on a new machine, where the addresses are wrong. In `phalanx.toml`, they would apply to every start. In
-/// `last-start.toml`, they are dropped once the operator configures the node afresh, as with `phalanx up --beacon-node …`.
-///
-/// Returns the names of the settings that are lost because `last_start` is missing or invalid.
-pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
-    let Some(own) = own else { return Vec::new() };
-    let (text, addresses) = without_machine_addresses(own);
-    *own = text;
-    if addresses.is_empty() {
-        return Vec::new();
-    }
-
-    if let Some(last_start) = last_start
-        && let Some(text) = with_unmigrated_flags(last_start, &addresses)
-    {
-        *last_start = text;
-        return Vec::new();
-    }
-    addresses.into_keys().collect()
 }
 
 /// Returns where a restore puts the file that `flag` points to, such as the cluster lock for `lock-file`. The path is relative to the
@@ -95,8 +63,7 @@ pub(super) fn adapted(
     text: &str,
     place_of: impl Fn(&str) -> Option<String>,
 ) -> Option<(String, Vec<String>)> {
-    // As when the file is read.
-    let mut text = text.replace('\u{7f}', "\\u007f");
+    let mut text = text.to_owned();
     let mut lost = Vec::new();
     let table: BTreeMap<Spanned<String>, Spanned<Value>> = toml::from_str(&text).ok()?;
     let mut table: Vec<_> = table.into_iter().collect();
@@ -113,12 +80,7 @@ pub(super) fn adapted(
             continue;
         }
         match place_of(&name) {
-            Some(place) => {
-                text.replace_range(value.span(), &quoted(&place));
-                // A migrated line must not look edited afterwards.
-                let old = checksum(&name, value.get_ref().as_str().unwrap_or_default());
-                text = text.replace(&format!("{MARK}{old}"), &format!("{MARK}{}", checksum(&name, &place)));
-            }
+            Some(place) => text.replace_range(value.span(), &quoted(&place)),
             None => {
                 let end = value.span().end + usize::from(text[value.span().end..].starts_with('\n'));
                 text.replace_range(key.span().start..end, "");

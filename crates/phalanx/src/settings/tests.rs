@@ -1,10 +1,14 @@
 //! What holds for every command and every flag. The tests walk the command line's definition, so they cover new ones too.
 
+mod broken_files;
 mod last_start;
+mod location;
+mod migration;
 mod unused;
 
 use std::fs;
 
+use store::names;
 use tempfile::TempDir;
 
 use super::*;
@@ -62,37 +66,6 @@ fn directory(files: &[(&str, &str)]) -> (TempDir, String) {
     }
     let flag = format!("--data-dir={}", place.path().display());
     (place, flag)
-}
-
-#[test]
-#[ignore = "takes over five seconds"]
-fn every_command_flag_and_variable_of_the_releases_is_still_accepted() {
-    let samples = [
-        include_str!("../../tests/samples/b3f0f0c-flags.txt"),
-        include_str!("../../tests/samples/8878174-flags.txt"),
-    ];
-    assert_eq!(samples.map(|sample| sample.lines().count()), [30, 38]);
-    for line in samples.iter().flat_map(|sample| sample.lines()) {
-        let (names, flags): (Vec<&str>, Vec<&str>) = line.split(' ').partition(|word| !word.starts_with('-'));
-        let (settings, _) = resolved(&names.join(" "), &[]);
-        assert!(commands().iter().any(|(name, _)| *name == names.join(" ")), "{names:?}");
-        for word in flags {
-            let (word, variable) =
-                word.split_once(':').map_or((word, None), |(word, variable)| (word, Some(variable)));
-            let name = word.trim_start_matches('-');
-            let by_letter = || {
-                settings
-                    .flags
-                    .iter()
-                    .find(|flag| flag.get_short().is_some_and(|letter| letter.to_string() == name))
-            };
-            let flag = settings.flag(name).or_else(by_letter);
-            assert!(flag.is_some() || settings.ignores(name).is_some(), "{names:?} {word}");
-            if let Some(variable) = variable {
-                assert_eq!(flag.and_then(Arg::get_env), Some(variable.as_ref()), "{names:?} {word}");
-            }
-        }
-    }
 }
 
 #[test]
@@ -163,18 +136,6 @@ fn no_empty_value_passes_in_silence() {
 }
 
 #[test]
-fn what_the_first_release_ignored_still_starts() {
-    for name in value::ONCE_IGNORED {
-        for word in [format!("--{name}"), format!("--{name}=")] {
-            let (settings, error) = resolved("run", &[&word, "--beacon-node=http://a"]);
-            assert!(error.is_empty() && warns(&settings, name), "{word}: {error}");
-        }
-    }
-    let (settings, error) = resolved("run", &["--p2p-udp-address=node0:3630", "--beacon-node=http://a"]);
-    assert!(error.is_empty() && warns(&settings, "--p2p-udp-address is ignored"), "{error}");
-}
-
-#[test]
 fn a_spelling_that_one_command_takes_is_taken_by_all() {
     let all = flags(|_| true);
     for (command, ..) in all.iter().filter(|(_, name, _)| name == "network") {
@@ -182,11 +143,8 @@ fn a_spelling_that_one_command_takes_is_taken_by_all() {
     }
     for command in ["up", "create cluster", "create dkg", "edit add-validators", "suggest validators"] {
         let (settings, _) = resolved(command, &[]);
-        for name in ["withdrawal-address", "fee-recipient-address"] {
-            assert!(
-                settings.flag(name).and(settings.flag(&format!("{name}es"))).is_some(),
-                "{command} {name}"
-            );
+        for name in ["withdrawal-addresses", "fee-recipient-addresses"] {
+            assert!(settings.flag(name).is_some(), "{command} {name}");
         }
     }
 }
@@ -372,10 +330,10 @@ fn a_builders_address_that_a_suggestion_refuses_gets_the_same_words_as_a_setting
 }
 
 #[test]
-fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
+fn the_file_of_up_means_its_own_directory() {
     let text = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\nlock-file = \".charon/cluster-lock.json\"\n\
                 private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\
-                builder-apy = true\nrecord-minutes = \"all\"\nbuilder-min-bid = 10000000\nfull-blocks = true\n";
+                builder-apy = true\nbuilder-min-bid = 10000000\nfull-blocks = true\n";
     let (place, data_dir) = directory(&[(names::CONFIGURATION, text), (names::KEYSTORES, "")]);
     for (command, word) in [("up", &data_dir), ("run", &data_dir)] {
         let (settings, error) = resolved(command, &[word, "--beacon-node=http://a"]);
@@ -385,7 +343,7 @@ fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
             Some(place.path().join(names::KEYSTORES)),
             "{command} {word}"
         );
-        assert!(["builder-apy", "record-minutes"].iter().all(|key| warns(&settings, key)));
+        assert!(warns(&settings, "builder-apy"));
     }
     let lock = format!("--lock-file={}", place.path().join(names::LOCK).display());
     assert!(
@@ -397,7 +355,7 @@ fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
 /// The file of `phalanx up` with paths into this directory, and further lines.
 fn of_up(place: &str, more: &str) -> String {
     format!(
-        "{MADE_BY_UP}\nlock-file = \"{place}/cluster-lock.json\"\nvalidator-keys-dir = \"{place}/validator_keys\"\n{more}"
+        "lock-file = \"{place}/cluster-lock.json\"\nvalidator-keys-dir = \"{place}/validator_keys\"\n{more}"
     )
 }
 
@@ -418,62 +376,11 @@ fn no_list_loses_an_empty_item_in_silence() {
 }
 
 #[test]
-fn no_command_mixes_the_named_directory_with_another_nodes_lock() {
-    let ((other, _), (_place, data_dir)) = (directory(&[]), directory(&[]));
-    let file = other.path().join(names::CONFIGURATION);
-    let commands = flags(|flag| flag.get_id() == "lock_file");
-    for (command, ..) in
-        commands.iter().filter(|(command, ..)| !["up", "check", "enr"].contains(&command.as_str()))
-    {
-        fs::write(&file, of_up(&other.path().display().to_string(), "")).expect("written");
-        for data_dir in [data_dir.as_str(), "--data-dir=/no/such/node"] {
-            let (_, error) = resolved(command, &[data_dir, &config_file(&other)]);
-            assert!(error.contains("point to different nodes"), "{command}: {error}");
-        }
-    }
-}
-
-#[test]
-fn paths_that_were_changed_in_the_file_of_up_count_or_are_named() {
-    for (lock, is_copy) in [("", true), ("another lock", false)] {
-        let (other, _) = directory(&[]);
-        fs::write(other.path().join(names::LOCK), lock).expect("written");
-        let (place, data_dir) =
-            directory(&[(names::CONFIGURATION, &of_up(&other.path().display().to_string(), ""))]);
-        let (settings, _) = resolved("run", &[&config_file(&place)]);
-        let meant = if is_copy { place.path() } else { other.path() };
-        assert_eq!(settings.path("lock-file"), Some(meant.join(names::LOCK)));
-        assert_eq!(
-            settings.path("validator-keys-dir"),
-            Some(meant.join(names::KEYSTORES)),
-            "also if they are missing"
-        );
-        assert_eq!(warns(&resolved("run", &[&data_dir]).0, "lock-file in"), !is_copy);
-    }
-}
-
-#[test]
-fn the_file_of_up_is_like_any_other_when_it_is_named() {
-    for (line, part) in [
-        ("a = b.pem", "not valid TOML"),
-        ("builder-apy = true", "unknown flag"),
-        ("record-minutes = \"all\"", "invalid"),
-    ] {
-        let (place, data_dir) = directory(&[(names::CONFIGURATION, &of_up(".charon", line))]);
-        assert!(
-            resolved("run", &[&config_file(&place), "--beacon-node=http://a"]).1.contains(part),
-            "{line}"
-        );
-        assert!(warns(&resolved("run", &[&data_dir]).0, part), "{line}");
-    }
+fn a_ceremony_takes_the_peers_from_a_named_file_of_up() {
     let (place, _) = directory(&[(names::CONFIGURATION, &of_up(".charon", "p2p-peers = \"1=a:1\""))]);
-    for (command, name, _) in flags(|flag| flag.get_long().is_some_and(|name| name.starts_with("p2p-"))) {
-        if name == "p2p-peers" {
-            assert_eq!(resolved(&command, &[&config_file(&place)]).0.text(&name), Some("1=a:1"), "{command}");
-        }
+    for (command, name, _) in flags(|_| true).into_iter().filter(|(_, name, _)| name == "p2p-peers") {
+        assert_eq!(resolved(&command, &[&config_file(&place)]).0.text(&name), Some("1=a:1"), "{command}");
     }
-    let (_place, data_dir) = directory(&[(names::CONFIGURATION, "overides-file = \"a\"")]);
-    assert!(warns(&resolved("fee-recipient list", &[&data_dir]).0, "unknown flag --overides-file"));
 }
 
 #[test]
@@ -501,7 +408,7 @@ fn what_was_written_for_some_beacon_nodes_does_not_go_to_others_in_silence() {
         (&data_dir, "--beacon-node=http://a", 4),
         (&data_dir, "--beacon-node=http://b", 0),
         (&data_dir, "--fallback-beacon-node-endpoints=http://b", 2),
-        (&config_file(&place), "--beacon-node=http://b", 2),
+        (&config_file(&place), "--beacon-node=http://b", 0),
     ] {
         let (settings, _) = resolved("run", &[source, word]);
         for (position, name) in all.iter().enumerate() {
@@ -546,13 +453,14 @@ fn the_short_help_of_every_command_fits_a_screen_and_has_an_example() {
 
 #[test]
 fn unknown_and_invalid_lines_are_mistakes_and_overridden_ones_are_named() {
-    let file = "notifiy = \"http://n/\"\nbeacon-node-timeout = \"soon\"\nnickname = \"anna\"\nfeature-set = \"stable\"";
+    let file =
+        "notifiy = \"http://n/\"\nheartbeat = \"soon:\"\nnickname = \"anna\"\nfeature-set = \"stable\"";
     let (_place, data_dir) = directory(&[(names::CONFIGURATION, file)]);
     for command in ["up", "run", "config check"] {
         let (settings, error) = resolved(command, &[&data_dir, "--beacon-node=http://a", "--nickname=bob"]);
         assert!(error.is_empty(), "{command} goes on: {error}");
         let keys: Vec<_> = settings.mistakes.iter().filter_map(|mistake| mistake.split(' ').next()).collect();
-        assert_eq!(keys, ["notifiy", "beacon-node-timeout"]);
+        assert_eq!(keys, ["notifiy", "heartbeat"]);
         assert_eq!(warns(&settings, "is overridden by --nickname"), command == "config check");
     }
 }

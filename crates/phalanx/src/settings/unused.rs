@@ -8,7 +8,6 @@ use clap::{Arg, Command};
 use error_help::Explanation;
 
 use super::advice;
-use super::rules::Rule;
 use super::value::{list, parsed, switch};
 use super::{Origin, Setting, Settings, is_named};
 use crate::arguments::values::{ip_address, listen_address};
@@ -86,7 +85,7 @@ impl Settings {
     /// Returns the reason why the command ignores the flag `name`, or `None` if it is not an ignored flag. Such flags are accepted only for
     /// compatibility with Charon, Obol's distributed validator client.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
-        let table = if self.follows(Rule::IgnoresCeremonyFlags) {
+        let table = if self.is_one_of(&["create dkg"]) {
             IGNORED_BY_DKG
         } else if self.describes_node() {
             IGNORED
@@ -98,8 +97,8 @@ impl Settings {
 
     /// Handles a setting that the current command does not accept.
     ///
-    /// A setting that no command knows is an error in an explicitly chosen config file, or in the default one in the working directory.
-    /// Elsewhere, such as in an environment variable, it usually gets a warning.
+    /// A setting that no command knows stops a starting node if it is in a config file outside the node's directory. Elsewhere, such as in
+    /// an environment variable, it gets a warning.
     ///
     /// A setting meant for another command is usually ignored silently, because all commands share the config files and variables. But
     /// commands that run or check the node, such as `run` and `up`, warn. A node could otherwise run for months while its operator believes
@@ -120,7 +119,7 @@ impl Settings {
                 return Ok(());
             }
             _ if IGNORED.iter().any(|(ignored, _)| *ignored == name) => return Ok(()),
-            (_, None) if matches!(origin, Origin::File(_)) => {
+            (_, None) if matches!(origin, Origin::File(_)) && !self.can_skip_key(name, origin) => {
                 bail!(
                     Explanation::new(format!("{origin}: unknown flag --{name}"))
                         .help(self.advice_for_unknown(name))

@@ -13,7 +13,7 @@ use store::names;
 use telemetry::alerts::Receiver;
 use url::Url;
 
-use super::rules::Rule;
+use super::mistakes::CLIENT_CA_FILE;
 use super::{Origin, Setting, Settings, in_short};
 use crate::arguments::Secret;
 use crate::arguments::values::{
@@ -21,18 +21,8 @@ use crate::arguments::values::{
 };
 use crate::errors::wrong_usage;
 
-/// Flags that the first release of Phalanx accepted in `phalanx run` without using or checking them. So that existing setups still start,
-/// `run` ignores an invalid or missing value for these flags instead of failing.
-pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
-
-/// The name of the flag for the CA file that validator clients' TLS certificates are checked against.
-///
-/// Passing this flag with an empty value is an error. Treating the flag as unset would turn the check off, and open the validator API to
-/// any client.
-pub(super) const CLIENT_CA_FILE: &str = "vc-tls-client-ca-file";
-
-/// The name of the flag for the execution client's RPC URL. An invalid URL causes a warning instead of an error, because earlier releases
-/// accepted any value, and most commands never contact the execution client.
+/// Charon also takes WebSocket and IPC addresses here, and most commands never contact the execution client. So an invalid URL only causes
+/// a warning.
 const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
 
 /// Flags whose command-line value is used verbatim, even if it is empty.
@@ -105,9 +95,8 @@ impl Settings {
             self.warnings.push(format!("{setting} is ignored: {} does not exist", setting.value.display()));
             return Ok(());
         }
-        let is_excused = is_of_directory
-            || setting.name == EXECUTION_NODE
-            || (self.follows(Rule::ExcusesOnceIgnoredFlags) && ONCE_IGNORED.contains(&setting.name.as_str()));
+        let is_excused =
+            setting.name == EXECUTION_NODE || self.can_skip_value(&setting.name, &setting.origin);
         let mut value = parsed(&flag, &setting.value);
         if is_of_directory && setting.name == "builder-urls" {
             value = value.and_then(usable_builders);
@@ -161,22 +150,29 @@ impl Settings {
                 return Ok(());
             }
         }
-        self.warnings.push(format!("{setting} is empty, so it is ignored"));
+
+        let is_variable = matches!(setting.origin, Origin::Variable(_));
+        if name != CLIENT_CA_FILE || !is_variable {
+            self.warnings.push(format!("{setting} is empty, so it is ignored"));
+        }
+        if name == CLIENT_CA_FILE && self.describes_node() {
+            self.empty_client_ca = Some(setting);
+        }
         Ok(())
     }
 
     /// Resolves a path setting. Expands the home directory if no shell did. If the setting comes from a config file in the node's
     /// directory, a relative path is resolved against that directory.
-    fn whole_path(&mut self, setting: &Setting) -> anyhow::Result<PathBuf> {
+    fn whole_path(&self, setting: &Setting) -> anyhow::Result<PathBuf> {
         let path = PathBuf::from(&setting.value);
         if let Some(rest) = path::below_home(&path) {
-            // An earlier release has made a directory of that name, which may have the keys.
+            // The keys may be in either place.
             if path.exists() {
-                self.warnings.push(format!(
-                    "{setting} refers to the existing path ./{}, not to your home directory",
+                let error = Explanation::new(format!(
+                    "{setting} could mean your home directory or ./{}",
                     path.display()
                 ));
-                return Ok(path);
+                return Err(wrong_usage(error.help("use the full path")));
             }
             let home = std::env::home_dir().filter(|home| home.is_absolute());
             let no_home = || {
@@ -271,6 +267,10 @@ fn continues(address: &str, rest: &str) -> bool {
 /// Parses `value` with the flag's clap value parser, or returns the parser's error message. In the returned `ArgMatches`, the argument's ID
 /// is always `"value"`, whatever the flag is called.
 pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
+    if value.as_encoded_bytes().contains(&0) {
+        return Err("it contains a NUL character".to_owned());
+    }
+
     let name = flag.get_long().unwrap_or("value").to_owned();
     let word: std::ffi::OsString = [format!("--{name}=").as_ref(), value].into_iter().collect();
     let alone = Arg::new("value").long(name).action(ArgAction::Append);

@@ -5,8 +5,8 @@ use std::os::unix::ffi::OsStrExt;
 
 use clap::Arg;
 
-use super::rules::Rule;
-use super::value::{ONCE_IGNORED, is_path, list, switch};
+use super::role::Role;
+use super::value::{is_path, list, switch};
 use super::{Origin, Setting, Settings};
 use crate::arguments::values::path::at_home;
 
@@ -55,11 +55,8 @@ impl Settings {
                 Some(flag) if flag.is_require_equals_set() => Some(
                     words.next_if(|next| switch(next).is_some()).cloned().unwrap_or_else(|| "true".into()),
                 ),
-                Some(_) => match words.next_if(is_value).cloned() {
-                    None if ONCE_IGNORED.contains(&name.as_str()) => Some(OsString::new()),
-                    value => value,
-                },
-                None if !self.follows(Rule::SetsUpNode) && self.ignores(&name).is_some() => {
+                Some(_) => words.next_if(is_value).cloned(),
+                None if self.role() != Role::Up && self.ignores(&name).is_some() => {
                     words.next_if(|next| attached.is_none() && is_value(next));
                     self.report_unused(&Setting::new(&name, "", Origin::Flag)).ok()?;
                     continue;

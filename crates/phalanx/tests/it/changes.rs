@@ -225,10 +225,10 @@ fn of_two_suggestions_that_conflict_an_operator_approves_one_at_a_time() {
     );
     scene.at(2, &format!("approve {second} --yes")).well();
     scene.at(2, &format!("approve {first} --yes")).refused(&[&format!("phalanx decline {second}")]);
-    scene.at(2, "withdraw").refused(&["To withdraw ETH"]);
+    scene.at(2, "retract").refused(&["no open suggestion"]);
     scene.at(2, &format!("retract {second} --yes")).refused(&["only the author, operator 1"]);
     assert_has(
-        &scene.at(1, &format!("withdraw {second} --yes")).well().stdout,
+        &scene.at(1, &format!("retract {second} --yes")).well().stdout,
         &["Suggestion status: withdrawn by its author."],
     );
     scene.exchange();

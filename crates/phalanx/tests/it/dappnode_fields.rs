@@ -113,7 +113,7 @@ fn a_new_volume_or_an_upgrade_replays_no_field() {
         assert_eq!(restored.calls(field, text), [""; 0], "a restored node replays {field}");
 
         let upgraded = Package::new();
-        upgraded.add_node("# as 0.7.0 wrote it\n");
+        upgraded.add_node("# no record of the command\n");
         let (calls, log) = upgraded.start(field, text);
         assert!(calls.is_empty() && log.contains("left over"), "{calls:?} {log}");
         upgraded.add_node("started-by = \"up\"\n");

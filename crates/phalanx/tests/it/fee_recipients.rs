@@ -308,7 +308,7 @@ fn a_return_to_a_previous_fee_recipient_with_another_gas_limit_needs_a_yes_whate
     fs::write(scene.node(0).join("former-fee-recipients.json"), paid.to_string()).expect("written");
     for (address, as_of) in [(ADDRESS, None), (PREVIOUS, None), (ADDRESS, Some(u64::MAX))] {
         (0..2).for_each(|node| fs::remove_file(scene.file(node)).expect("removed"));
-        // Earlier releases write this file for a change of the gas limit alone.
+        // This file changes only the gas limit, but does not say so.
         scene
             .sign(0, &["--validator-public-keys", &key, "--gas-limit=45000000", "--fee-recipient", address])
             .well();

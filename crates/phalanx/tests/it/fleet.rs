@@ -159,6 +159,22 @@ fn the_fleet_records_the_port_that_a_node_names_itself_and_gives_it_to_no_other(
 }
 
 #[test]
+fn an_added_node_gets_the_target_that_its_next_start_will_use() {
+    let (_place, fleet) = fleet();
+    let last =
+        "started-by = \"up\"\nfrom-flags = [\"monitoring-address\"]\nmonitoring-address = \"127.0.0.1:1\"\n";
+    fs::write(fleet.join("node0/last-start.toml"), last).expect("written");
+
+    let added = typed(&fleet, "fleet add node0").well();
+    assert!(added.stderr.contains("no longer uses its last --monitoring-address"), "{}", added.stderr);
+
+    let targets: Value = serde_json::from_str(&typed(&fleet, "fleet targets").well().stdout).expect("JSON");
+    let checked: Value =
+        serde_json::from_str(&typed(&fleet, "config check --json --data-dir node0").stdout).expect("JSON");
+    assert_eq!(targets[0]["targets"], checked["settings"]["monitoring-address"]["values"]);
+}
+
+#[test]
 #[ignore = "takes over five seconds"]
 fn one_command_restores_a_fleet_with_its_settings_and_ports_but_no_removed_cluster() {
     let (place, fleet) = fleet();

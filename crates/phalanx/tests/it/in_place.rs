@@ -265,7 +265,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
         cluster.at(2, &["slashing", "resume", "--no-new-shares"]).well().stdout.contains("Change abandoned")
     );
     assert_eq!(cluster.changes(2)[0]["state"], "failed");
-    cluster.at(0, &["withdraw", &id, "--yes"]).well();
+    cluster.at(0, &["retract", &id, "--yes"]).well();
     nodes.push(cluster.start(2));
     for node in 0..3 {
         wait_until(|| {
@@ -296,7 +296,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     cluster.status_with(3, "is stored on 3 of 3 peers");
     drop(nodes.pop());
     cluster.lose_disk_and_restore(3);
-    // A backup of release 0.2.0 has no such key.
+    // A backup in format 1 has no such key.
     std::fs::remove_dir_all(cluster.directory(3).join("recovery")).expect("it was there");
     let outdated = cluster.start(3);
     cluster.status_with(3, "This node's cluster lock differs from the one used by 3 peers");

@@ -115,7 +115,7 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     assert!(check(place.path(), &[]).ends_with("because of --confine=false"));
     open.end("TERM");
 
-    // The unit of an earlier release refuses these calls. A node that has run confined does not start then.
+    // An outdated service unit refuses these calls. A node that has run confined does not start then.
     let mut refusing = command();
     refusing.arg("--confine=true");
     // SAFETY: the function makes only system calls.

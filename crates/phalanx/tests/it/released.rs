@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use eth::{Fork, Genesis, Preset, Spec, Version};
 use tempfile::TempDir;
 
 use crate::beacon_node::start_reporting;
-use crate::program::{Running, finish, json, run, run_in};
+use crate::program::{Running, finish, json, phalanx, run, run_in, variables};
 
 /// Copies a sample, because opening a ledger writes to it.
 fn copy_of(release: &str) -> TempDir {
@@ -111,7 +112,7 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let exported = run(["slashing", "export", &lock, "-"]).well().stdout;
     assert_eq!(serde_json::from_str::<serde_json::Value>(&exported).expect("JSON"), history);
     let ledger = fs::read(path("slashing-ledger.sqlite")).expect("it is there");
-    assert_eq!(ledger[60..64], [0, 0, 0, 1], "the schema version is still the one that the release opens");
+    assert_eq!(ledger[60..64], [0, 0, 0, 3], "that release refuses this schema version");
     assert_eq!(run(["fee-recipient", "list", &lock]).well().stdout.matches(&"22".repeat(20)).count(), 2);
     assert_eq!(json(&path("former-fee-recipients.json")), previous);
     let witness = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/8878174/witness.json");
@@ -121,4 +122,119 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let difference = "SLOT_DURATION_MS is 30000, but the chain has 60000";
     finish(&mut run_in(place.path(), &url)).refused(&[difference, "chain.json"]);
     run(["exit", "list", &lock, "--beacon-node-endpoints", &url]).refused(&[difference]);
+}
+
+/// Starts the node of this directory. It migrates the directory, and then waits for a beacon node that is not there.
+fn node_in(place: &TempDir) -> Command {
+    let mut command = phalanx();
+    command.current_dir(place.path()).args([
+        "run",
+        "--data-dir=.",
+        "--no-validator-api",
+        "--validator-keys-dir=validator_keys",
+    ]);
+    command.args(["--monitoring-address=127.0.0.1:0", "--beacon-node=http://127.0.0.1:1"]);
+    command
+}
+
+fn migrate(place: &TempDir) {
+    let mut running = Running::start(&mut node_in(place));
+    running.wait_for(WAITING);
+    running.end("TERM");
+}
+
+const SUGGESTED_AT: u64 = 1_799_405_029;
+
+const WAITING: &str = "Waiting for a beacon node";
+
+/// Returns all that the operator can see of the sample `5988985f`.
+fn contents(place: &TempDir) -> [String; 6] {
+    let typed = |line: &str| finish(phalanx().current_dir(place.path()).args(line.split(' '))).stdout;
+    let data = store::DataDirectory::at(place.path());
+    let lock = store::cluster_files::load_lock(data.lock()).expect("it opens");
+    let key =
+        store::cluster_files::load_key(&place.path().join(store::names::PRIVATE_KEY)).expect("it opens");
+    let pool =
+        store::changes::StoredPool::open(&data, lock.into(), key, SUGGESTED_AT).expect("it opens").pool;
+
+    let settings: serde_json::Value =
+        serde_json::from_str(&typed("config check --json --beacon-node=http://127.0.0.1:1")).expect("JSON");
+    [
+        typed("slashing export -"),
+        format!(
+            "{:?}",
+            Vec::from_iter(pool.entries().iter().map(|entry| (entry.content(), entry.has_consent())))
+        ),
+        format!("{:?}", store::brake::read(&data).expect("it opens").slashed),
+        format!("{:?}", store::exits::ExitStore::partial(&data).load().len()),
+        settings["settings"]["graffiti"]["values"].to_string(),
+        settings["settings"]["beacon-node-headers"].to_string(),
+    ]
+}
+
+#[test]
+fn a_directory_of_0_8_keeps_its_side_files_and_settings_through_the_migration() {
+    let place = copy_of("5988985f");
+    let before = contents(&place);
+    let [history, changes, brake, exits, graffiti, headers] = &before;
+    assert_eq!(
+        serde_json::from_str::<serde_json::Value>(history).expect("JSON"),
+        json(&place.path().join("exported-history.json"))
+    );
+    assert!(
+        changes.contains("Fees") && changes.contains("true") && brake != "{}" && exits == "2",
+        "{before:#?}"
+    );
+    assert_eq!([graffiti, headers], [r#"["kept"]"#, "null"], "the headers were for another beacon node");
+    assert!(!place.path().join(store::names::VERSION).exists(), "only a starting node migrates");
+
+    migrate(&place);
+
+    assert_eq!(contents(&place), before);
+    assert_eq!(fs::read_to_string(place.path().join(store::names::VERSION)).expect("it is there"), "1\n");
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_node_that_is_killed_at_any_write_of_the_migration_finishes_it_at_the_next_start() {
+    let undisturbed = copy_of("5988985f");
+    migrate(&undisturbed);
+    let outcome = |place: &TempDir| {
+        let files = [store::names::CONFIGURATION, store::names::LAST_START, store::names::VERSION];
+        (contents(place), files.map(|name| fs::read_to_string(place.path().join(name)).expect("it is there")))
+    };
+    let expected = outcome(&undisturbed);
+
+    let mut kills = 0;
+    for calls in
+        ["pwrite64", "fsync,fdatasync", "?rename,?renameat,renameat2", "?unlink,unlinkat", "ftruncate"]
+    {
+        for number in 1.. {
+            let place = copy_of("5988985f");
+            let (node, mut traced) = (node_in(&place), Command::new("sh"));
+            traced.args(["-c", r#""$@"; echo "strace has ended" >&2"#, "sh", "strace", "-f", "-o/dev/null"]);
+            traced.args([format!("--trace={calls}"), format!("--inject={calls}:signal=KILL:when={number}")]);
+            traced
+                .arg(node.get_program())
+                .args(node.get_args())
+                .envs(variables(&node))
+                .current_dir(place.path());
+
+            let mut running =
+                Running::start(std::os::unix::process::CommandExt::process_group(&mut traced, 0));
+            let has_finished = running.wait_for_any(&[WAITING, "strace has ended"]).contains(WAITING);
+            Command::new("kill")
+                .args(["-s", "KILL", "--", &format!("-{}", running.id())])
+                .output()
+                .expect("kill is there");
+            if has_finished {
+                break;
+            }
+
+            kills += 1;
+            migrate(&place);
+            assert_eq!(outcome(&place), expected, "killed at {calls} {number}");
+        }
+    }
+    assert!(kills >= 10, "only {kills} runs were killed");
 }

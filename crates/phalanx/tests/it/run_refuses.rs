@@ -268,11 +268,7 @@ fn a_wrong_setting_ends_with_the_code_that_no_service_restarts() {
     ] {
         run_here(place.path(), &words.split(' ').collect::<Vec<_>>()).wrong(&[part]);
     }
-    for (line, part) in [
-        ("graffiti = hello", "not valid TOML"),
-        ("grafiti = 1", "unknown flag"),
-        ("record-minutes = -1", "invalid"),
-    ] {
+    for (line, part) in [("graffiti = hello", "not valid TOML"), ("record-minutes = -1", "invalid")] {
         fs::write(place.path().join("phalanx.toml"), line).expect("a file");
         run_here(place.path(), &[]).wrong(&[part]);
     }

@@ -81,24 +81,8 @@ fn verbose_status_adds_the_other_sections() {
 }
 
 #[test]
-fn status_reads_the_nodes_of_earlier_releases() {
-    for (name, code) in [
-        ("0.2.0-healthy", 0),
-        ("0.2.0-starting", 1),
-        ("0.2.0-one-dead", 0),
-        ("0.2.0-stopped", 1),
-        ("0.5.0-findings", 0),
-        ("0.7.0-peer-offline", 0),
-    ] {
-        let said = with_status(status(name), &["status"]);
-        assert_screen(name, &said.stdout);
-        assert_eq!(said.code, Some(code), "{name}");
-    }
-}
-
-#[test]
 fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
-    let (place, mut reported) = (node_directory(), status("0.2.0-healthy"));
+    let (place, mut reported) = (node_directory(), status("healthy"));
     // The chain has not begun, so the next epochs are known.
     (reported["genesis_time"], reported["slot_ms"], reported["slots_per_epoch"]) =
         (json!(4_102_444_800_u64), json!(12_000), json!(5));

@@ -273,15 +273,69 @@ fn a_second_start_leaves_the_settings_of_the_running_node() {
 }
 
 #[test]
-fn a_variable_does_not_turn_a_command_from_the_default_node_to_another() {
+fn no_command_chooses_between_a_variable_and_the_default_node() {
     let (place, cluster) = create(&[]);
     fs::rename(cluster.join("node0"), place.path().join(".charon")).expect("moved");
     let other = node_directory();
-    let said = |words| finish(typed(place.path(), words).env("CHARON_DATA_DIR", other.path()));
-    let listed = said("fee-recipient list").well();
-    assert_eq!(listed.stdout, finish(&mut typed(place.path(), "fee-recipient list")).stdout);
-    assert!(listed.stderr.contains("ignoring CHARON_DATA_DIR"), "{}", listed.stderr);
-    said("keys password-files").refused(&["choose one with --data-dir"]);
+
+    for words in
+        ["enr", "cluster show", "slashing show", "config check", "check", "keys password-files", "up"]
+    {
+        for variable in ["PHALANX_DATA_DIR", "CHARON_DATA_DIR"] {
+            let said = finish(typed(place.path(), words).env(variable, other.path()));
+            assert!(
+                said.code != Some(0) && said.stderr.contains("choose one with --data-dir"),
+                "{words}: {}",
+                said.stderr
+            );
+        }
+    }
+
+    // Charon's key ceremony takes this variable, and its node ignores it.
+    let enr = finish(&mut typed(place.path(), "enr")).well().stdout;
+    assert_eq!(finish(typed(place.path(), "enr").env("CHARON_DATA_DIR", "unused")).well().stdout, enr);
+    let chosen = finish(typed(place.path(), "enr --data-dir .charon").env("PHALANX_DATA_DIR", other.path()));
+    assert_eq!(chosen.well().stdout, enr);
+}
+
+#[test]
+fn a_nodes_file_means_the_same_from_inside_and_outside_and_without_its_comment() {
+    let (place, cluster) = create(&[]);
+    let node = place.path().join(".charon");
+    fs::rename(cluster.join("node0"), &node).expect("moved");
+    let paths =
+        "lock-file = \".charon/cluster-lock.json\"\nprivate-key-file = \".charon/charon-enr-private-key\"\n";
+    let check = format!("config check --json --beacon-node {}", beacon_node::nowhere());
+
+    for (comment, here) in
+        ["# Made by `phalanx up`.\n", ""].into_iter().flat_map(|it| [(it, place.path()), (it, &node)])
+    {
+        fs::write(node.join(names::CONFIGURATION), format!("{comment}{paths}")).expect("written");
+        let said = finish(&mut typed(here, &check)).well();
+        let resolved: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
+        let directory = if here == node { "." } else { ".charon" };
+        assert_eq!(
+            resolved["settings"]["private-key-file"],
+            serde_json::json!({ "values": [format!("{directory}/{}", names::PRIVATE_KEY)], "source": null })
+        );
+        assert_eq!(resolved["settings"]["beacon-node-endpoints"]["source"], "the command line");
+
+        fs::write(node.join(names::CONFIGURATION), format!("{comment}{paths}record-minutes = \"all\""))
+            .expect("written");
+        finish(&mut typed(here, &check)).wrong(&["record-minutes"]);
+        finish(&mut typed(here, "enr")).well();
+    }
+}
+
+#[test]
+fn an_empty_variable_does_not_turn_client_certificates_off() {
+    let place = node_directory();
+    let mut check = typed(place.path(), &format!("config check --beacon-node {}", beacon_node::nowhere()));
+    let said = finish(check.env("PHALANX_VC_TLS_CLIENT_CA_FILE", "")).well();
+    assert!(!said.stderr.contains("CLIENT_CA"), "{}", said.stderr);
+
+    check.env("PHALANX_VC_TLS_CERT_FILE", "cert.pem").env("PHALANX_VC_TLS_KEY_FILE", "key.pem");
+    finish(&mut check).wrong(&["PHALANX_VC_TLS_CLIENT_CA_FILE is empty"]);
 }
 
 #[test]

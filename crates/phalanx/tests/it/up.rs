@@ -54,7 +54,7 @@ impl Machines {
     }
 
     fn first(&self, arguments: &[&str]) -> Command {
-        let new = ["--new", "--network=hoodi", "--nodes=4", "--withdrawal-address", ADDRESS];
+        let new = ["--new", "--network=hoodi", "--nodes=4", "--withdrawal-addresses", ADDRESS];
         self.up(0, &[&new, arguments].concat())
     }
 
@@ -275,7 +275,7 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
 #[test]
 #[ignore = "takes over five seconds"]
 fn corrected_params_and_newer_invitations_count_until_somebody_relies_on_the_earlier_ones() {
-    const OTHER: &str = "--withdrawal-address=0x1111111111111111111111111111111111111111";
+    const OTHER: &str = "--withdrawal-addresses=0x1111111111111111111111111111111111111111";
     let machines = Machines::new();
     finish(&mut machines.up(0, &["--new", "--network=sepolia", OTHER])).refused(&["beacon node is on hoodi"]);
     assert!(!machines.data(0).exists(), "terms of another chain are not saved");
@@ -377,7 +377,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_requested() {
     };
     let (now, end) = ("make the deposits now", "do not need to do anything.");
 
-    let none = reported(empty, &["--withdrawal-address", ADDRESS], end);
+    let none = reported(empty, &["--withdrawal-addresses", ADDRESS], end);
     assert!(
         none.contains(now) && none.contains("node0/deposit-data.json") && !none.contains("no effect"),
         "{none}"
@@ -396,7 +396,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_requested() {
         "{queued}"
     );
 
-    let other = format!("--withdrawal-address=0x{}", "1".repeat(40));
+    let other = format!("--withdrawal-addresses=0x{}", "1".repeat(40));
     let unknown = reported(without_queue, &[&other], "block explorer");
     assert!(!unknown.contains(now) && !unknown.contains("deposit-data"), "{unknown}");
     assert!(unknown.contains("--withdrawal-addresses has no effect"), "{unknown}");
@@ -476,7 +476,7 @@ fn a_new_cluster_on_mainnet_begins_with_a_warning() {
         "up",
         "--new",
         "--nodes=4",
-        "--withdrawal-address",
+        "--withdrawal-addresses",
         "0x1111111111111111111111111111111111111111",
         "--beacon-node",
         &beacon,

@@ -15,7 +15,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMMIT: &str = env!("BUILT_FROM_COMMIT");
 
 #[test]
-fn standard_output_has_the_line_of_earlier_releases_and_standard_error_the_commit() {
+fn standard_output_has_the_version_and_standard_error_the_commit() {
     for word in ["version", "--version", "-V"] {
         let said = run([word]).well();
         assert_eq!(said.stdout, format!("phalanx {VERSION}\n"));

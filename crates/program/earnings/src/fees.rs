@@ -258,7 +258,7 @@ impl Fee {
 
     /// Corrects a `Fee` that was read from the database, so that it blames no operator for an unproven fault.
     ///
-    /// Release 0.3.0 could store the outcome `Diverted` (the fees went to another address) with `FeeEvidence::None`. Such an outcome
+    /// A stored check may have the outcome `Diverted` (the fees went to another address) with `FeeEvidence::None`. Such an outcome
     /// becomes `Unknown`. For every unknown outcome, `leader` (the operator who chose the block) is cleared.
     #[must_use]
     pub fn without_guesses(self) -> Fee {

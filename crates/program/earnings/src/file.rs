@@ -72,7 +72,7 @@ const TABLES: &str = "
 /// The SQL that creates the tables which were added after the first version of the schema. They hold each block's fee check and timings,
 /// and per-epoch attestation figures. [`Fee`] and [`BlockSteps`] are stored as JSON.
 ///
-/// An older release ignores these tables, so adding them needed no new schema version.
+/// A stored history may lack these tables, so each opening creates the missing ones.
 const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);

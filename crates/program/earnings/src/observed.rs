@@ -32,7 +32,7 @@ impl Summary {
             Some(code) if Reason::with_code(code).is_some() => Miss::Reason(code.to_owned()),
             Some(ORPHANED) => Miss::LeftOut,
             _ if steps.published_ms.is_some() => Miss::LeftOut,
-            // Earlier releases stored no steps, and the summary has only the latest losses. The report still has the cause.
+            // A stored proposal may have no steps, and the summary has only the latest losses. The report still has the cause.
             None if proposal.steps.is_none() => Miss::Reason(String::new()),
             _ => Miss::Unseen,
         })

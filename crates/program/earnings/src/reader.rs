@@ -201,7 +201,7 @@ impl Reader {
             Ok((number(row, 0)?, is_known.then_some(counts), row.get::<_, i64>(5)?, row.get::<_, i64>(6)?))
         })?;
 
-        // Earlier releases do not keep this table, so the day starts with its first row.
+        // The table may be younger than the history, so the day starts with its first row.
         let Some(&(first, ..)) = rows.first() else { return Ok(day) };
         // An epoch pays the attestations of the epoch before it.
         day.first_epoch = first.saturating_sub(1);

@@ -24,7 +24,7 @@ pub enum FeeEvidence {
     /// The amount is the sum of the transactions in the block that send ETH to the fee recipient. Such a transaction may have failed, so
     /// the sum is only an upper bound.
     ///
-    /// An upper bound cannot prove that the fees were paid. But fee checks stored by Phalanx 0.4.0 or earlier may have the outcome `Paid`
+    /// An upper bound cannot prove that the fees were paid. But stored fee checks may have the outcome `Paid`
     /// on this evidence alone.
     Transfer,
     /// The amount paid was derived from the builder's bid. The beacon chain itself pays the bid's value out of the builder's stake.

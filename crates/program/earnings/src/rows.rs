@@ -60,7 +60,7 @@ impl From<Cell> for Value {
 pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError> {
     let file = connect(path)?;
     for table in &tables()? {
-        // The histories of earlier releases lack some tables.
+        // A stored history may lack some tables.
         if !file.table_exists(None, table.as_str())? {
             continue;
         }

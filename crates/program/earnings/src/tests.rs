@@ -557,7 +557,7 @@ fn a_block_that_was_never_requested_gets_its_later_reason_and_keeps_it() {
     assert_eq!(stored[0].reason.as_deref(), Some("randao_incomplete"));
 }
 
-/// The sample has the tables of release 0.6.0.
+/// The sample has the tables of commit 49037a91.
 #[test]
 fn a_node_goes_on_with_the_earnings_of_an_earlier_release() {
     let place = tempfile::tempdir().expect("a directory");

@@ -233,6 +233,11 @@ impl Keeper {
         if is_used_by_other {
             return;
         }
+
+        // The callback migrates the settings, so the ledger has to come first.
+        if !has_opened_ledger && !self.prepared.is_cancelled() {
+            block_in_place(|| store::migrations::upgrade_ledger(&self.config.data));
+        }
         // The token serves as a one-time signal. `cancel` sends that signal, and aborts nothing.
         self.prepared.cancel();
     }
@@ -337,9 +342,8 @@ impl Keeper {
         if let Some(last) = proofs.last_epoch() {
             custody.expire(last).await;
         }
-        // The proofs also list the abandoned (*void*) changes. After a downgrade, an older release would only learn of them through marker
-        // files, so write those files. If writing fails, the node tries again at its next start.
-        let _ = store::replacement_proofs::note_void_for_older_releases(data, &proofs);
+        // If this fails, the next start tries again.
+        let _ = store::migrations::absorb_void_markers(data, &proofs);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
         let server =

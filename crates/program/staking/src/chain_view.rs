@@ -81,8 +81,7 @@ impl ChainView {
 /// Returns the reason why a validator's exit cannot be signed in `epoch`, if any.
 ///
 /// `can_wait` allows a validator that has not been active long enough. Set it if the exit is written to a file, which can be submitted
-/// later. Other exits must be valid immediately, because Charon and earlier Phalanx releases do not retry an exit that a beacon node has
-/// rejected.
+/// later. Other exits must be valid immediately, because Charon does not retry an exit that a beacon node has rejected.
 pub fn exit_blocker(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: bool) -> Option<String> {
     use ValidatorStatus::{
         ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,

@@ -22,7 +22,7 @@ pub struct ClusterView {
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
-    /// The health of each entry in `peers`, as assessed by the queried node. Empty if that node runs Phalanx 0.1.0.
+    /// The health of each entry in `peers`, as assessed by the queried node.
     diagnosed: Vec<status::NodeState>,
 }
 

@@ -73,7 +73,7 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
 /// Writes the marker file which shows that the node was restored from a backup. The node then does not sign until it has passed its safety
 /// checks.
 ///
-/// Older releases ignore that file. So this function also writes the marker for a doppelganger check, which makes them wait too.
+/// Also writes the marker for the doppelganger check, which is one of them.
 ///
 /// # Errors
 /// The markers cannot be written.

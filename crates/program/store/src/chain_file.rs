@@ -1,8 +1,7 @@
 //! Provides the chain's constants before any beacon node is queried. They come from a built-in table, or from a file next to the slashing
 //! ledger.
 //!
-//! The constants are not stored in the ledger, so that commands can read them while the node has the ledger locked, and earlier releases
-//! can still open the ledger.
+//! The constants are not stored in the ledger, so that commands can read them while the node has the ledger locked.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

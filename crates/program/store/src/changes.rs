@@ -26,8 +26,7 @@ const CONSENT: &str = "consent.json";
 /// The name suffix of the marker file which shows that this node has applied a suggested cluster change, such as a new fee recipient.
 const DONE: &str = "done.json";
 
-/// The name suffix of the marker file for a suggested cluster change that was superseded, for example by a newer fee recipient change. The
-/// file is harmless after a downgrade to Phalanx 0.6.0, which does not know this suffix and skips the file as unparsable.
+/// The name suffix of the marker file for a suggested cluster change that was superseded, for example by a newer fee recipient change.
 const OVERTAKEN: &str = "overtaken.json";
 
 /// The suggested cluster changes and the operators' signed messages about them, both in memory and on disk.

@@ -88,7 +88,13 @@ mod tests {
         });
         assert_eq!(
             Vec::from_iter(beside_lock.map(|row| row.name)),
-            [names::FEE_OVERRIDES, names::VC_CONFIG, names::SIGNING_HISTORY, names::LAST_START]
+            [
+                names::FEE_OVERRIDES,
+                names::VC_CONFIG,
+                names::SIGNING_HISTORY,
+                names::LAST_START,
+                names::VERSION
+            ]
         );
     }
 }

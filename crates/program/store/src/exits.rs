@@ -168,31 +168,6 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }
 
-    /// Whether the node must not send the exit of validator `key` for `epoch`, because the operator has cancelled it with `exit drop`. A
-    /// cancellation is a marker file that covers either one exit or all of a validator's exits.
-    ///
-    /// As a side effect, if the exit is cancelled, writes the single-exit marker unless it exists. That keeps the exit cancelled after a
-    /// downgrade to Phalanx 0.3.0, which ignores all-exits markers.
-    pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
-        let is_dropped = self.is_dropped(key, epoch);
-        if is_dropped {
-            self.note_dropped_for_old_release(key, epoch);
-        }
-        is_dropped
-    }
-
-    /// Makes sure that a cancelled exit stays cancelled after a downgrade to Phalanx 0.3.0. The exit is identified by validator `key` and
-    /// `epoch`.
-    ///
-    /// A cancellation is a marker file, either for one exit or for all of a validator's exits. Release 0.3.0 knows only the first kind. So
-    /// this function writes the single-exit marker if it is missing.
-    fn note_dropped_for_old_release(&self, key: &GroupKey, epoch: Epoch) {
-        if !self.note_path(&Dropped(*key, Some(epoch))).exists() {
-            // Ignore an error: only older releases need this note, and the next call retries.
-            let _ = self.note_dropped(key, epoch);
-        }
-    }
-
     /// Undoes the operator's cancellation (`exit drop`) of this voluntary exit, by deleting the files that record it. Call this when the
     /// operator signs or approves the exit again.
     pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
@@ -410,15 +385,14 @@ mod tests {
     }
 
     #[test]
-    fn a_withheld_exit_gets_the_note_that_older_releases_read() {
+    fn the_note_for_a_validator_covers_every_epoch_until_an_exit_is_wanted_again() {
         let place = tempfile::tempdir().expect("a directory");
         let (store, key) =
             (ExitStore::complete(&DataDirectory::at(place.path())), GroupKey(PublicKeyBytes([1; 48])));
-        let note = place.path().join(format!("exits/{key}-7.dropped"));
-        assert!(!store.withholds(&key, Epoch(7)) && !note.exists());
+        assert!(!store.is_dropped(&key, Epoch(7)));
         store.note_staying(&[key].into()).expect("it is noted");
-        assert!(store.withholds(&key, Epoch(7)) && note.exists());
+        assert!(store.is_dropped(&key, Epoch(7)));
         store.want_again(&key, Epoch(7));
-        assert!(!store.withholds(&key, Epoch(7)));
+        assert!(!store.is_dropped(&key, Epoch(7)));
     }
 }

@@ -11,7 +11,8 @@
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
 //! | state that persists across restarts | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
-//! | the validator client's settings | [`proposer_config`] |
+//! | settings | [`config_file`], [`last_start`], [`proposer_config`] |
+//! | directories of earlier releases | [`migrations`] |
 //!
 //! **Never here:** a connection to a peer or a beacon node. The rules for what may be signed are in `slashing`. The ledger's tables and the
 //! keystore format are in `custody`.
@@ -35,6 +36,7 @@ pub mod changes;
 pub mod client_stores;
 pub mod clock;
 pub mod cluster_files;
+pub mod config_file;
 pub mod damage;
 mod data_directory;
 pub mod directory;
@@ -44,10 +46,12 @@ pub mod exit_record;
 pub mod exits;
 pub mod fees;
 pub mod formats;
+pub mod last_start;
 pub mod learned_addresses;
 pub mod ledger_control;
 pub mod ledger_setup;
 pub mod lock_rotation;
+pub mod migrations;
 pub mod names;
 mod node_state;
 pub mod peer_watermarks;

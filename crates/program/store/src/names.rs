@@ -1,5 +1,5 @@
 //! Lists the files in a node's data directory. Each entry says how the file is treated by backups, by the sandbox, and by a switch to a new
-//! lock. Operators and earlier releases rely on the names, so they never change.
+//! lock. Operators and stored backups rely on the names, so they never change.
 //!
 //! Names that contain an amount or an index are not listed here. `cluster` makes the names of deposit files (`deposit-data-1eth.json`, or
 //! plain `deposit-data.json`). `custody` makes the names of keystores and passwords (`keystore-0.json`, `keystore-0.txt`).
@@ -10,13 +10,13 @@ use crate::row::{Access::*, Backup::*, Place::*, Row, Shape::*, Switch::*, Write
 /// it is, who writes it, whether it is backed up, and so on.
 macro_rules! table {
     ($($(#[$about:meta])* $visibility:vis $constant:ident = $name:literal:
-        place: $place:expr, shape: $shape:expr, writer: $writer:expr, backup: $backup:ident $((since_format: $format:literal))?,
+        place: $place:expr, shape: $shape:expr, writer: $writer:expr, backup: $backup:ident,
         switch: $switch:expr, access: $access:expr $(, damaged: $loss:literal)?;)*) => {
         $($(#[$about])* $visibility const $constant: &str = $name;)*
 
         /// All files and directories in a running node's data directory.
         pub const TABLE: &[Row] = &[$(Row {
-            name: $name, place: $place, shape: $shape, writer: $writer, backup: $backup $(($format))?, switch: $switch, access: $access,
+            name: $name, place: $place, shape: $shape, writer: $writer, backup: $backup, switch: $switch, access: $access,
             loss: concat!($($loss)?),
         }),*];
     };
@@ -25,22 +25,21 @@ macro_rules! table {
 // Each entry below has a file's name and the fields of its `Row`. The module `row` explains the fields and their values.
 //
 // - `writer: Both` means the node and the operator's commands.
-// - `since_format` is the first version of the backup format that includes the file.
 // - `access` is what a sandboxed node may do with the file.
 table! {
     /// The cluster lock, the signed file that lists the cluster's operators, its validators and their public key shares.
     pub LOCK = "cluster-lock.json":
-        place: Flag, shape: File, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Read;
+        place: Flag, shape: File, writer: SetUp, backup: Built, switch: Replaced, access: Read;
     /// The node's private key.
     pub PRIVATE_KEY = "charon-enr-private-key":
-        place: Flag, shape: File, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Read;
+        place: Flag, shape: File, writer: SetUp, backup: Built, switch: Stays, access: Read;
     /// The directory with the keystores of the node's key shares.
     pub KEYSTORES = "validator_keys":
-        place: Flag, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Replaced, access: Closed;
+        place: Flag, shape: Directory, writer: SetUp, backup: Built, switch: Replaced, access: Closed;
     /// The builder registrations that replace those in the cluster lock, after a change of fee recipient or gas limit. Charon uses the same
     /// file name.
     pub FEE_OVERRIDES = "builder_registrations_overrides.json":
-        place: Flag, shape: File, writer: Both, backup: Built(since_format: 1), switch: Stays, access: Write;
+        place: Flag, shape: File, writer: Both, backup: Built, switch: Stays, access: Write;
     /// The directory with the settings for an external validator client. Charon uses the same name. Only the process that holds the key
     /// shares writes there, never the sandboxed one.
     pub VC_CONFIG = "vc-config":
@@ -50,27 +49,30 @@ table! {
         place: Flag, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Closed;
     /// A signing history (EIP-3076) that the first start imports into the slashing protection database.
     pub SIGNING_HISTORY = "signing-history.json":
-        place: Lock, shape: File, writer: Both, backup: Built(since_format: 1), switch: Replaced, access: Closed;
+        place: Lock, shape: File, writer: Both, backup: Built, switch: Replaced, access: Closed;
     /// Marks that the key shares were split from existing validator keys.
     pub KEYS_SPLIT = "keys-split":
-        place: Lock, shape: File, writer: SetUp, backup: Copied(since_format: 1), switch: Stays, access: Closed;
+        place: Lock, shape: File, writer: SetUp, backup: Copied, switch: Stays, access: Closed;
     /// The node's configuration file, with values for its command-line flags.
     pub CONFIGURATION = "phalanx.toml":
-        place: Lock, shape: File, writer: SetUp, backup: Copied(since_format: 1), switch: Stays, access: Closed;
+        place: Lock, shape: File, writer: SetUp, backup: Copied, switch: Stays, access: Closed;
     /// The settings with which the node last started.
     pub LAST_START = "last-start.toml":
-        place: Lock, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Stays, access: Closed;
+        place: Lock, shape: File, writer: Node, backup: Copied, switch: Stays, access: Closed;
+    /// The version to which the directory has been migrated.
+    pub VERSION = "directory-version":
+        place: Lock, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
     /// The directory for restored files that originally lay outside the data directory. Each file is named after the command-line flag that
     /// set its original path.
     pub NAMED_FILES = "named-files":
-        place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
+        place: Lock, shape: Directory, writer: SetUp, backup: Built, switch: Stays, access: Closed;
     /// The directory with the changes that operators have suggested for the cluster, such as a new fee recipient or operator, and their
     /// approvals.
     pub CHANGES = "changes":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Removed, access: Parts;
     /// The directory that holds the next cluster lock and its keystores until the node switches to that lock.
     pub NEXT = ".phalanx.next":
-        place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 2), switch: Replaced, access: Closed;
+        place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Replaced, access: Closed;
     /// A marker file whose presence shows that the node's new key shares from a resharing have never signed. It holds the old shares' last
     /// epoch, so the new shares may sign from the following epoch. The file exists until the node's first start with the new shares.
     pub FIRST_EPOCH = "first-epoch.json":
@@ -78,7 +80,7 @@ table! {
     /// The network addresses of the operators that are new to the cluster, or whose position in the cluster lock has changed. `--p2p-peers`
     /// identifies operators by position, so its entries no longer apply to them.
     pub PEER_ADDRESSES = "peer-addresses.json":
-        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Brought, access: Read,
+        place: Ledger, shape: File, writer: Node, backup: Copied, switch: Brought, access: Read,
         damaged: "the node is missing the addresses of operators who joined later";
     /// The network addresses of the node and its peers, as learned from their connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json":
@@ -90,13 +92,13 @@ table! {
     /// The operators' signed statements that a cluster lock has been replaced by a newer one. They prove to a node that still uses the old
     /// lock that it is outdated.
     pub REPLACEMENT_PROOFS = "lock-ends.json":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write;
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Replaced, access: Write;
     /// Marks that the operator has left the cluster.
     pub LEFT = "left-cluster":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Read;
     /// The chain's constants and forks.
     pub CHAIN = "chain.json":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Read;
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Stays, access: Read;
     /// Marks that the node has verified its cluster lock.
     pub(crate) VERIFIED_LOCK = "verified-lock":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Brought, access: Write;
@@ -109,7 +111,7 @@ table! {
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
     /// Marks that the node has migrated from Charon. The slashing protection database may still lack some messages that Charon signed.
     pub AFTER_CHARON = "after-charon":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Delete;
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Stays, access: Delete;
     /// Exists while the doppelganger check runs, and lists the validators that have not passed it. An empty file stands for all.
     pub KEYS_WATCHED = "keys-watched":
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Write;
@@ -119,10 +121,10 @@ table! {
         place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Delete;
     /// The slashed validators and the evidence of a second signer that have caused the node to halt signing. That halt is called the brake.
     pub BRAKE = "brake.json":
-        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 4), switch: Stays, access: Write;
+        place: Ledger, shape: File, writer: Node, backup: Copied, switch: Stays, access: Write;
     /// The slashings and the evidence that the operator has acknowledged. This acknowledgement lets the node sign again.
     pub BRAKE_ACKNOWLEDGED = "brake-acknowledged.json":
-        place: Ledger, shape: File, writer: Commands, backup: Copied(since_format: 4), switch: Stays, access: Read;
+        place: Ledger, shape: File, writer: Commands, backup: Copied, switch: Stays, access: Read;
     /// The operator's confirmation that the cluster has not reshared its keys since the restored backup was taken. The file holds the hash
     /// of the cluster lock and the time of the confirmation.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed":
@@ -130,12 +132,12 @@ table! {
     /// One public key for each backup of this node. Each backup contains the matching private key. The node encrypts its current key shares
     /// to these keys and stores the result with its peers, so that a node restored from an older backup can fetch and decrypt them.
     pub RECOVERY_KEYS = "recovery-keys.json":
-        place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
+        place: Ledger, shape: File, writer: Commands, backup: Built, switch: Stays, access: Read,
         damaged: "earlier backups cannot be restored after the next cluster change";
     /// Records when the current key shares replaced the previous ones. The file holds the hash of the current shares, and the last epoch in
     /// which the previous shares could sign.
     pub SHARES_BEGIN = "shares-begin":
-        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
+        place: Ledger, shape: File, writer: Node, backup: Copied, switch: Replaced, access: Read;
     /// The directory with the files that a restored node needs if the cluster has reshared its keys since the backup.
     ///
     /// Each backup contains a secret key, which a restore puts here. Before it was lost, the node encrypted its newer key shares to that
@@ -144,7 +146,7 @@ table! {
     ///
     /// The node deletes the directory once it runs with the cluster's newest lock.
     pub RECOVERY = "recovery":
-        place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
+        place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Stays, access: Closed;
     /// The directory with the share bundles (encrypted key share backups) of this node and its peers.
     pub SHARE_BUNDLES = "parcels":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
@@ -161,16 +163,16 @@ table! {
     /// The directory with the voluntary exits that this node has signed with its own key share (partial exits), and that are not published
     /// yet.
     pub EXITS = "exits":
-        place: Ledger, shape: Directory, writer: Both, backup: Copied(since_format: 1), switch: Replaced, access: Write,
+        place: Ledger, shape: Directory, writer: Both, backup: Copied, switch: Replaced, access: Write,
         damaged: "your signature for that exit is lost";
     /// The directory with the exits that enough operators have signed. Each exit is kept until its validator has exited.
     pub COMPLETE_EXITS = "complete-exits":
-        place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
+        place: Ledger, shape: Directory, writer: Node, backup: Copied, switch: Stays, access: Write,
         damaged: "this node will not publish that exit";
     /// Records who has been given partial or full signatures for voluntary exits, such as another operator, and so may be able to exit a
     /// validator. The record is informational: no decision to sign depends on it.
     pub EXIT_RECORD = "exit-record.json":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Stays, access: Write,
         damaged: "commands cannot show who holds exit files";
     /// The secret key for decrypting files with the other operators' partial exit signatures. The key exists only if this operator has
     /// requested such files. Only the command that combines the signatures reads this key.
@@ -181,11 +183,11 @@ table! {
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
     /// The end of each previous fee recipient's grace period. Until then, the node still accepts blocks that pay that recipient.
     pub PREVIOUS_FEE_RECIPIENTS = "former-fee-recipients.json":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Stays, access: Write,
         damaged: "the node may reject blocks shortly after a fee recipient change";
     /// The builders from which the operators have agreed to request block bids (Gloas).
     pub BUILDERS = "builders.json":
-        place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 6), switch: Stays, access: Write,
+        place: Ledger, shape: File, writer: Node, backup: Copied, switch: Stays, access: Write,
         damaged: "the node has no builder list until its peers send it";
     /// Whether the cluster uses blocks from builders. A node without its own setting learns this from its peers.
     pub LEARNED_BUILDER_API = "learned-builder-api.json":

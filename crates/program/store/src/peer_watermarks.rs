@@ -34,15 +34,15 @@ struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
     /// When this node began its uninterrupted record of what its peers sign, in nanoseconds since genesis. Downtime of up to one slot does
-    /// not count as an interruption. Files from earlier releases lack this field, which then reads as 0.
+    /// not count as an interruption. Reads as 0 if missing.
     #[serde(default)]
     since_ns: i64,
     /// When the file was written, in nanoseconds since genesis. The file covers what this node had seen its peers sign up to that time.
-    /// Files from earlier releases lack this field, which then reads as 0.
+    /// Reads as 0 if missing.
     #[serde(default)]
     until_ns: i64,
     /// For each peer index, when the peer's current connection to this node was established, in nanoseconds since genesis. None of the
-    /// peer's messages has been missed since then. Empty for files from earlier releases.
+    /// peer's messages has been missed since then.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }

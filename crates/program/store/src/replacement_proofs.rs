@@ -9,13 +9,7 @@ use cluster::{Artefact, Lock, NodeKey};
 use error_help::Explanation;
 use reconfiguration::{Id, LockSummary, ReplacementProofs};
 
-use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
-
-/// The name of the marker file with which Phalanx 0.3.0 recorded that the operators had abandoned a cluster change. The marker lies among
-/// the archived files of that change's key ceremony, under `former-locks`.
-///
-/// This release still reads the marker. It also still writes the marker, as a precaution for a later downgrade.
-const VOID: &str = "void";
+use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, migrations, names};
 
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
@@ -29,11 +23,8 @@ const MAX_BYTES: usize = 16 << 20;
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<ReplacementProofs, Error> {
     let json = checked_json(data)?;
     let mut proofs = ReplacementProofs::open(LockSummary::of(lock), key.clone(), &json);
-    // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
-    for (id, directory) in abandoned(data) {
-        if prohibitions::is_set(&directory.join(VOID)) {
-            proofs.mark_abandoned(id);
-        }
+    for (id, _) in migrations::void_markers(data) {
+        proofs.mark_abandoned(id);
     }
     Ok(proofs)
 }
@@ -102,36 +93,6 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
-/// Records abandoned cluster changes in the form that Phalanx 0.3.0 understands, in case the operator downgrades later.
-///
-/// This release lists abandoned changes in `proofs`, but 0.3.0 only looks for an empty file named `void`. So each abandoned change gets
-/// such a file, in its subdirectory of `former-locks`.
-///
-/// # Errors
-/// A file or its directory cannot be written.
-pub fn note_void_for_older_releases(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Error> {
-    for id in proofs.void_changes() {
-        let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);
-        // After a restore, the directory of the abandoned ceremony is missing. In that case, create a new directory for the marker file.
-        let ceremony_directory =
-            existing.unwrap_or_else(|| data.path(names::PREVIOUS_LOCKS).join(format!("abandoned-{id}-void")));
-        if ceremony_directory.join(VOID).exists() {
-            continue;
-        }
-        fs::create_dir_all(&ceremony_directory)
-            .map_err(|cause| Error::Write { path: ceremony_directory.clone(), cause })?;
-        directory::give_to_owner_of_parent(&data.path(names::PREVIOUS_LOCKS));
-        directory::give_to_owner_of_parent(&ceremony_directory);
-        directory::replace_file(
-            &ceremony_directory.join(names::SUGGESTION),
-            id.0.to_string().as_bytes(),
-            0o644,
-        )?;
-        directory::replace_file(&ceremony_directory.join(VOID), &[], 0o644)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use eth::Root;
@@ -172,21 +133,5 @@ mod tests {
             said.contains(names::REPLACEMENT_PROOFS) && said.contains("operator 0 is missing its signature"),
             "{said}"
         );
-    }
-
-    #[test]
-    fn a_void_change_outlasts_a_release_that_drops_the_field() {
-        let place = tempfile::tempdir().expect("a directory");
-        let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
-        let known = || read(&data, &cluster.lock, &cluster.nodes[0].key).expect("it is read");
-        let (mut proofs, id) = (known(), Id(Root([7; 32])));
-        proofs.mark_abandoned(id);
-        for _ in 0..2 {
-            note_void_for_older_releases(&data, &proofs).expect("it is noted");
-        }
-        let ceremony_directory = place.path().join("former-locks/abandoned-07070707-void");
-        assert_eq!(abandoned(&data).collect::<Vec<_>>(), [(id, ceremony_directory.clone())]);
-        assert!(ceremony_directory.join("void").exists() && !data.path(names::REPLACEMENT_PROOFS).exists());
-        assert_eq!(known().void_changes(), proofs.void_changes());
     }
 }

@@ -64,11 +64,10 @@ pub enum Writer {
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
     Omitted,
-    /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
-    Copied(u64),
-    /// The backup generates this file's content instead of copying the file. The number is the backup format version since which backups
-    /// include the file.
-    Built(u64),
+    /// The file is copied unchanged, if it exists.
+    Copied,
+    /// The backup generates this file's content instead of copying the file.
+    Built,
     /// The file is not in the backup. A restore writes a fresh file.
     Rebuilt,
 }

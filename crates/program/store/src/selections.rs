@@ -264,7 +264,7 @@ mod tests {
             write_all(place.path(), &receiver);
             names(place.path())
         };
-        // An earlier release stored sets of any epoch.
+        // The directory may have a set of any epoch.
         fs::write(place.path().join("900-3"), "").expect("written");
         assert_eq!(write(&[(2, 2), (500, 2), (4, 2)]), ["2-1", "4-1", "900-3"]);
         assert_eq!(write(&[(3, 3)]), ["3-1", "4-1", "900-3"]);

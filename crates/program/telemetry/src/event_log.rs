@@ -21,10 +21,6 @@ pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
 
-/// The `tracing` target of this module's log lines, as used in log filters and the JSON log. It is set explicitly, and differs from the
-/// module path.
-const LOG_TARGET: &str = "telemetry::notices";
-
 /// The help text for a missing selection proof if the node uses its built-in validator client. It replaces the advice for external clients.
 const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The node may still have been decrypting its keystores, or a \
     remote signer did not respond: check the log. If you also use an external validator client, enable its distributed mode.";
@@ -63,29 +59,29 @@ pub fn log(
         EngineEvent::SigningRefused { duty, rejection: Rejection::ValidatorSlashed, .. }
         | EngineEvent::ValueRefused { duty, rejection: Some(Rejection::ValidatorSlashed), .. }
         | EngineEvent::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
-            tracing::debug!(target: LOG_TARGET, topic = "ledger", %duty, "Not signing for slashed validator");
+            tracing::debug!(topic = "ledger", %duty, "Not signing for slashed validator");
         }
         // The outage has its own lines, and this node does not see meanwhile what its peers do without it.
         EngineEvent::Over(DutyReport { duty, missed: Some(reason), .. })
         | EngineEvent::ValueRefused { duty, reason, .. }
             if status.lock().beacon == Some(BeaconNode::Down) && reason.step() != Step::Permit =>
         {
-            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
+            tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
         }
         EngineEvent::BlockChosen { duty, leader } => {
-            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, leader = peer_name(*leader), "Cluster agreed on the leader's block");
+            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "Cluster agreed on the leader's block");
         }
         EngineEvent::Started(duty) => {
-            tracing::debug!(target: LOG_TARGET, topic = "sched", %duty, "Duty started")
+            tracing::debug!(topic = "sched", %duty, "Duty started")
         }
         EngineEvent::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);
             let is_new = is_new(round, leader);
             let leader = leader.map(peer_name);
             if is_new {
-                tracing::info!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
+                tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             } else {
-                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             }
         }
         EngineEvent::SkipRequested { duty, round, leader, cause } => {
@@ -96,19 +92,19 @@ pub fn log(
             let leader = leader.map(peer_name);
             let cause = cause.name();
             if is_new && !is_routine {
-                tracing::info!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
+                tracing::info!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             } else {
-                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             }
         }
         EngineEvent::Protocol(used) => {
             let text = Some(protocol::fixes(used, peer_name).join(" ")).filter(|text| !text.is_empty());
-            tracing::info!(target: LOG_TARGET, topic = "qbft", text, "Cluster is using {}", protocol::title(used));
+            tracing::info!(topic = "qbft", text, "Cluster is using {}", protocol::title(used));
         }
         EngineEvent::Decided { duty, round, leader, duration_ns, .. } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let duration_ms = duration_ns.map(|duration| duration / 1_000_000);
-            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
+            tracing::debug!(topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
         }
         EngineEvent::ValueRefused { duty, round, leader, reason, rejection } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
@@ -124,32 +120,31 @@ pub fn log(
             let reason = reason.code();
             let (code, rejection) = of_ledger(rejection.as_ref());
             if is_routine {
-                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
             } else {
-                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, code, refusal = rejection, text, "Rejected {what}");
+                tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal = rejection, text, "Rejected {what}");
             }
         }
         EngineEvent::BlockOptimistic { duty, block } => {
             let reason = Reason::BlockOptimistic.code();
             let text = Reason::BlockOptimistic.text();
-            tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %block, reason, text, "Waiting for the execution client to verify the leader's block");
+            tracing::warn!(topic = "qbft", %duty, %block, reason, text, "Waiting for the execution client to verify the leader's block");
         }
         EngineEvent::OwnValueOptimistic { duty, block } => {
             let error = Reason::BlockOptimistic;
-            tracing::warn!(target: LOG_TARGET, topic = "fetcher", %duty, %block, %error, "Failed to fetch duty data from beacon node");
+            tracing::warn!(topic = "fetcher", %duty, %block, %error, "Failed to fetch duty data from beacon node");
         }
         EngineEvent::ValueMissing { duty, senders, .. } => {
             let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
             if peers.is_empty() {
-                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
+                tracing::warn!(topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
             } else {
                 // This is nobody's fault: after a start, this node may have sent its request too late. A missed duty gets its own line.
-                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
+                tracing::debug!(topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
             }
         }
         EngineEvent::BlockLed { .. } => {}
         EngineEvent::BlockCopied { duty, to } => tracing::info!(
-            target: LOG_TARGET,
             topic = "bcast", %duty, peer = %peer_name(*to),
             help = "if this happens often, check the beacon node's peers and your upload bandwidth",
             "Sent block to a peer to publish"
@@ -157,7 +152,6 @@ pub fn log(
         EngineEvent::DoppelgangerFound { epoch, validators, epochs } => {
             let validator = validators.first().map(ToString::to_string);
             tracing::error!(
-                target: LOG_TARGET,
                 topic = "ledger", %epoch, validators = validators.len(), validator,
                 help = format!(
                     "stop the other client permanently. To avoid slashing, this node will not sign for the cluster until it has seen \
@@ -168,11 +162,10 @@ pub fn log(
             );
         }
         EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
-            tracing::info!(target: LOG_TARGET, topic = "ledger", "Doppelganger check passed, signing enabled");
+            tracing::info!(topic = "ledger", "Doppelganger check passed, signing enabled");
         }
         EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
-                target: LOG_TARGET,
                 topic = "ledger",
                 "Doppelganger check ended early: the cluster is already signing"
             );
@@ -182,31 +175,31 @@ pub fn log(
         EngineEvent::SigningRefused { duty, key, rejection } => {
             let key = key.map(|key| key.to_string());
             let code = rejection.code();
-            tracing::error!(target: LOG_TARGET, topic = "ledger", %duty, key, code, refusal = %rejection, "Slashing protection blocked a signature");
+            tracing::error!(topic = "ledger", %duty, key, code, refusal = %rejection, "Slashing protection blocked a signature");
         }
         EngineEvent::Fault { peer, duty, why } => {
             let peer = peer_name(*peer);
-            tracing::warn!(target: LOG_TARGET, topic = "peer", %duty, peer, %why, "Ignored invalid message from peer");
+            tracing::warn!(topic = "peer", %duty, peer, %why, "Ignored invalid message from peer");
         }
         EngineEvent::PartialsStored { duty, share, count } => {
-            tracing::debug!(target: LOG_TARGET, topic = "parsigdb", %duty, operator = share.number() - 1, count, "Received partial signatures");
+            tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "Received partial signatures");
         }
         EngineEvent::HeadsDiffered { duty, heads } => {
-            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, heads, "Nodes signed different head blocks");
+            tracing::debug!(topic = "tracker", %duty, heads, "Nodes signed different head blocks");
         }
         EngineEvent::Undecided(duty) => {
-            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, "Duty expired without consensus")
+            tracing::debug!(topic = "qbft", %duty, "Duty expired without consensus")
         }
         EngineEvent::ExitSigned(key, ..) => {
-            tracing::debug!(target: LOG_TARGET, topic = "parsigdb", %key, "Partial exit signed")
+            tracing::debug!(topic = "parsigdb", %key, "Partial exit signed")
         }
         // The runtime logs what is new of these.
         EngineEvent::PrioritiesAgreed { .. } | EngineEvent::Closed(_) => {}
         EngineEvent::Aggregated { duty, count, .. } => {
-            tracing::debug!(target: LOG_TARGET, topic = "sigagg", %duty, count, "Combined signatures");
+            tracing::debug!(topic = "sigagg", %duty, count, "Combined signatures");
         }
         EngineEvent::Expected { duty, key } => {
-            tracing::trace!(target: LOG_TARGET, topic = "tracker", %duty, %key, "Duty expected")
+            tracing::trace!(topic = "tracker", %duty, %key, "Duty expected")
         }
         EngineEvent::Over(report) => {
             let absent: Vec<String> = report.to_blame(is_connected).into_iter().map(&peer_name).collect();
@@ -251,20 +244,20 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
 
     match missed {
         None => {
-            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, %key, ?operators, "Duty completed")
+            tracing::debug!(topic = "tracker", %duty, %key, ?operators, "Duty completed")
         }
         Some(Reason::StartedLate)
             if duty.kind == DutyKind::PrepareAggregator || duty.kind == DutyKind::PrepareSyncContribution =>
         {
-            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, %key, "Selection proof was due before startup");
+            tracing::debug!(topic = "tracker", %duty, %key, "Selection proof was due before startup");
         }
         Some(Reason::StartedLate) => {
             let reason = Reason::StartedLate.code();
-            tracing::info!(target: LOG_TARGET, topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
+            tracing::info!(topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
         }
         Some(reason) if *rejection == Some(Rejection::DoppelgangerCheck) => {
             let (reason, code) = (reason.code(), Rejection::DoppelgangerCheck.code());
-            tracing::info!(target: LOG_TARGET, topic = "tracker", %duty, %key, reason, code, "Duty skipped during the doppelganger check");
+            tracing::info!(topic = "tracker", %duty, %key, reason, code, "Duty skipped during the doppelganger check");
         }
         Some(reason) => {
             let step = reason.step().name();
@@ -278,7 +271,6 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                     let kind = duty.kind.name();
                     let text = if is_own { OWN_SELECTION_MISSING } else { text };
                     tracing::warn!(
-                        target: LOG_TARGET,
                         topic = "tracker",
                         kind,
                         step,
@@ -291,7 +283,6 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                 _ => {
                     let (code, rejection) = of_ledger(rejection.as_ref());
                     tracing::warn!(
-                        target: LOG_TARGET,
                         topic = "tracker", %duty, %key, step, reason, code, refusal = rejection, text, leader, ?absent, "Duty missed"
                     )
                 }
@@ -306,19 +297,18 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
 /// level is INFO if the peer's shutdown was planned and `online` is at least `needed`. Otherwise the level is WARN.
 pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: usize, needed: usize) {
     if is_planned && online >= needed {
-        tracing::info!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");
+        tracing::info!(topic = "p2p", peer, %index, online, needed, "Peer offline");
     } else {
-        tracing::warn!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");
+        tracing::warn!(topic = "p2p", peer, %index, online, needed, "Peer offline");
     }
 }
 
 /// Logs what a peer reports about itself. `doubt_ns` is the uncertainty of its clock offset, which grows with the response time.
 pub fn log_peer_info(peer: &str, info: &wire::charon::PeerInfo, clock_offset_ns: i64, doubt_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
-    tracing::debug!(target: LOG_TARGET, topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
+    tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
     if offset_ms.abs() - doubt_ns / 1_000_000 > 500 {
         tracing::warn!(
-            target: LOG_TARGET,
             topic = "peerinfo",
             peer,
             offset_ms,

@@ -269,7 +269,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
         "beacon",
         "signer",
         "custody",
-        "validator",
+        "validator_client",
         "mockchain",
         "devnet",
         "phalanx",

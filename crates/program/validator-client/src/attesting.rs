@@ -16,9 +16,6 @@ use tokio::time::timeout;
 use crate::signing::{Batches, submit_batches};
 use crate::{Client, Failure, Node};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "validator::attesting";
-
 /// The longest time that a less urgent duty, once ready to sign, waits for the slot's attestations to finish. Signing for a large sync
 /// committee would otherwise keep every CPU busy.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -58,7 +55,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             Err(why) => {
                 client.note_attested(slot);
                 if why.is_noteworthy() {
-                    tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
+                    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
                 }
                 failed = duties;
             }
@@ -163,7 +160,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
         if let Err(why) = aggregate_committee(client, data, committee, aggregators).await
             && why.is_noteworthy()
         {
-            tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
+            tracing::warn!(topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
         }
     }))
     .await;

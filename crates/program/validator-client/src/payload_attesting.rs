@@ -8,9 +8,6 @@ use eth::{Fork, PayloadAttestationMessage, PtcDuty, SignatureBytes, Slot};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "validator::payload_attesting";
-
 /// Signs a payload attestation for every committee member whose share the signer has, as soon as the payload is due.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let spec = &client.parts.spec;
@@ -30,7 +27,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if let Err(why) = attest_with(&client, slot, &duties).await
         && why.is_noteworthy()
     {
-        tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
+        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
     }
 }
 

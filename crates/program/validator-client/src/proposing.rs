@@ -15,9 +15,6 @@ use slashing::{DutyId, Kind};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "validator::proposing";
-
 /// Proposes a block if the signer has a key share of the slot's proposer. The work begins before the slot, so that the RANDAO reveal is
 /// signed early. If a reorg changes the proposer in the meantime, the work restarts for the new one.
 pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
@@ -50,7 +47,7 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     if let Err(why) = propose_block(client, duty, randao_reveal).await
         && why.is_noteworthy()
     {
-        tracing::warn!(target: LOG_TARGET, topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
+        tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
     }
 }
 

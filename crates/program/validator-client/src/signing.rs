@@ -17,9 +17,6 @@ use slashing::{DutyId, Kind, Rejection, Request};
 
 use crate::{Client, Failure, Node};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "validator::signing";
-
 /// A stream of signatures, batched as the signers finish them. Each is paired with a `Name` that identifies its message. No batch is empty.
 pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
@@ -224,5 +221,5 @@ pub(crate) fn report(slot: Slot, why: &Failure) {
     if !why.is_noteworthy() {
         return;
     }
-    tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");
+    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");
 }

@@ -13,9 +13,6 @@ use crate::selecting::{BySubcommittee, Contributor};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "validator::sync_committee";
-
 impl<N: Node> Client<N> {
     /// Performs one slot's sync committee duties, as [`Client::run`] does in every slot. Each of this client's committee members signs the
     /// head, and those selected as aggregators also sign a contribution. Signing waits until the execution client has verified the head, at
@@ -77,7 +74,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     failures.retain(Failure::is_noteworthy);
     failures.dedup_by_key(|why| why.code());
     for why in failures {
-        tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
+        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
     }
 }
 
@@ -155,7 +152,7 @@ async fn contribute<N: Node>(
         if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await
             && why.is_noteworthy()
         {
-            tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
+            tracing::warn!(topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
         }
     }))
     .await;

@@ -33,7 +33,7 @@ pub enum Flaw {
     DeletesEarly,
     /// Nodes talk only to peers with the same shares.
     NeverVisits,
-    /// As in release 0.4.0, a node learns of its end only from nodes that it can dial, and goes on signing whatever its peers announce.
+    /// A node learns of its end only from nodes that it can dial, and goes on signing whatever its peers announce.
     OnlyFetches,
     /// A node goes on signing whatever its peers announce.
     IgnoresOtherShares,

@@ -14,7 +14,7 @@ pub(crate) const TICK_MS: u64 = 20;
 pub(crate) enum Way {
     Once,
     Rule,
-    /// Like release 0.6.0: an overdue request is resent at doubling intervals, and a rejected duplicate fails the request.
+    /// An overdue request is resent at doubling intervals, and a rejected duplicate fails the request.
     Doubling,
 }
 

@@ -70,7 +70,6 @@ fn the_stored_attempts_of_0_7_0_open_whole_except_those_of_the_future() {
     assert_eq!(failed_slots(&Attempts::restore(stored, Slot(2))), [1, 2]);
 }
 
-/// Release 0.7.0 skips an entry with an unknown kind of work. With a known one, it would take this entry for the building of a block.
 #[test]
 fn a_failed_publication_keeps_its_stored_format() {
     let sample = serde_json::json!([{

@@ -39,7 +39,7 @@ fn nothing_is_promised_while_clients_are_unknown() {
         [
             "Client diversity cannot be assessed yet.",
             "Could not detect all clients used by a. They can declare them with --beacon-node-clients.",
-            "No beacon node report received from c and d yet. This takes a moment after a restart. Very old releases do not send one.",
+            "No beacon node report received from c and d yet. This takes a moment after a restart.",
         ]
     );
     let stopped = said(&["LHGE", "LHNM", "NBBU", ""], false);

@@ -94,7 +94,7 @@ mod tests {
         let (_, vaults) = hoodi();
         let (_, verdict) = diagnosed(&[(Stage::Active, vaults.withdrawal, vaults.withdrawal)]);
         let [finding] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
-        assert_eq!((String::from(finding.key), verdict.is_working), ("lido_fees".to_owned(), Some(true)));
+        assert_eq!((String::from(finding.key), verdict.is_working), ("lido_fees".to_owned(), true));
         assert!(finding.help.contains("`phalanx suggest fee-recipient 0x9b108015"), "{finding:?}");
 
         for validator in [
@@ -119,7 +119,7 @@ mod tests {
         for (validators, names_lido, needs_payment) in
             [(&[of_lido][..], true, false), (&[of_lido, other], true, true), (&[other], false, true)]
         {
-            let tasks = diagnosed(validators).1.tasks.unwrap_or_default();
+            let tasks = diagnosed(validators).1.tasks;
             let [task] = &tasks[..] else { panic!("{tasks:?}") };
             assert_eq!(
                 (task.step.contains("Lido"), task.step.contains("to deposit")),

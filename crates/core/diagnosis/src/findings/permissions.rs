@@ -34,10 +34,10 @@ mod tests {
     fn exposed_secrets_are_a_task_with_a_command_until_the_node_has_seen_them_closed() {
         let with = |exposed_secrets| Facts { exposed_secrets, ..healthy(4) };
         let verdict = diagnose(&with(Some(vec!["/a/key".to_owned(), "/ben's keys".to_owned()])));
-        let Some([task]) = verdict.tasks.as_deref() else { panic!("one task") };
+        let [task] = &verdict.tasks[..] else { panic!("one task") };
         assert_eq!(String::from(task.key), "permissions");
         assert_eq!(task.step, r"Run `chmod o= /a/key '/ben'\''s keys'`.");
-        assert_eq!(verdict.can_sign, Some(true));
+        assert!(verdict.can_sign);
 
         let is_over = |facts: Facts| is_proven_over(Subject::Permissions, &facts, &diagnose(&facts));
         assert!(!is_over(with(None)) && is_over(with(Some(Vec::new()))));

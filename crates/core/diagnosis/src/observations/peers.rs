@@ -50,13 +50,13 @@ pub(crate) struct PeerReport {
     /// Whether the peer reports that it is ready to sign, and has a key share and a signer for every validator in its cluster lock. `None`
     /// if the peer does not say, as with Charon and older Phalanx releases.
     pub(crate) is_able: Option<bool>,
-    /// Whether the peer can sign the next duty. Charon and releases up to 0.7.0 do not report this.
+    /// Whether the peer can sign the next duty. Charon does not report this.
     pub(crate) ability: Option<Ability>,
-    /// Whether the peer has a backup of all its key shares for its lock. Charon and older releases do not report this.
+    /// Whether the peer has a backup of all its key shares for its lock. Charon does not report this.
     pub(crate) has_backup: Option<bool>,
     /// The hash of the lock that the peer is waiting to switch to, or zero if it reports that there is none.
     pub(crate) next_lock_hash: Option<Root>,
-    /// The epoch of the last fork in the peer's fork schedule. Charon and older releases do not report this.
+    /// The epoch of the last fork in the peer's fork schedule. Charon does not report this.
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
@@ -155,7 +155,7 @@ impl PeerReports {
     }
 }
 
-/// Formats a peer's software as in `Phalanx 0.2.0 (0123abc)`. The peer controls these strings, so they are truncated and reduced to the
+/// Formats a peer's software as in `Phalanx 0.8.0 (0123abc)`. The peer controls these strings, so they are truncated and reduced to the
 /// characters that occur in versions.
 pub(crate) fn program(name: &str, version: &str, commit: &str) -> String {
     let is_kept = |character: &char| character.is_ascii_alphanumeric() || ".-+".contains(*character);
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_program_is_named_with_what_is_known_of_its_version_and_nothing_else() {
-        assert_eq!(program("Phalanx", "0.2.0", "0123abc"), "Phalanx 0.2.0 (0123abc)");
+        assert_eq!(program("Phalanx", "0.8.0", "0123abc"), "Phalanx 0.8.0 (0123abc)");
         assert_eq!(program("Phalanx", "", "unknown"), "Phalanx");
         assert_eq!(program("Charon", "v1\n<b>\u{1b} ok", ""), "Charon v1bok");
     }

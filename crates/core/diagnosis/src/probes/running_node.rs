@@ -180,7 +180,7 @@ impl RunningNode {
     /// the same failure is not shown twice.
     pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
-        let Some(is_working) = verdict.is_working else { return Vec::new() };
+        let is_working = verdict.is_working;
         let worst = if is_working { Level::Poor } else { Level::Wrong };
 
         // The title and the margin only summarise the problems and the tasks.
@@ -210,7 +210,7 @@ impl RunningNode {
             findings.push(Finding { key, is_symptom, cause, ..finding.under(Topic::of(problem.key)) });
         }
         // The command looks at the permissions itself, and the node may not have seen a fix yet.
-        for task in verdict.tasks.iter().flatten().filter(|task| task.key != Subject::Permissions) {
+        for task in verdict.tasks.iter().filter(|task| task.key != Subject::Permissions) {
             let text = if task.cause.is_empty() {
                 task.help.clone()
             } else {
@@ -243,7 +243,7 @@ fn starting(seen: &str) -> Finding {
 }
 
 fn in_one_line(Finding { key, title, cause, consequence, step, help, .. }: &Finding) -> String {
-    // A node of an earlier release reports no cause. That of an outage lists the failed nodes, which have findings of their own.
+    // The cause of an outage lists the failed nodes, which have findings of their own.
     if !cause.is_empty() && *key != Subject::Standstill {
         format!("{cause} {consequence} {step}")
     } else if consequence.is_empty() || consequence.starts_with(title) {

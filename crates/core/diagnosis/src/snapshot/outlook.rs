@@ -15,7 +15,7 @@ impl Restart {
     /// Returns whether the cluster would keep signing while this node restarts. Returns `None` if this node already cannot do its duties,
     /// because it is not ready or has too few working peers.
     pub(crate) fn of(verdict: &Verdict, facts: &Facts) -> Option<Restart> {
-        if verdict.is_working != Some(true) {
+        if !verdict.is_working {
             return None;
         }
 

@@ -9,8 +9,7 @@ use super::topic::Topic;
 use crate::step::Step;
 use crate::words::sentence;
 
-/// The overall diagnosis: whether the validators are safe and earning. A node that runs release 0.1.0 sends only `level`, `title` and
-/// `detail`, so the other fields get their defaults.
+/// The overall diagnosis: whether the validators are safe and earning.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
@@ -23,20 +22,12 @@ pub struct Verdict {
     /// The supporting details for the headline in `title`, such as the validators' states and recent attestations. Each entry is one line
     /// of text.
     pub facts: Vec<String>,
-    /// The help text of each problem or task, most urgent first. Kept for the CLI of earlier Phalanx releases, which shows these texts
-    /// instead of the structured `Finding`s.
-    pub advice: Vec<String>,
-    /// A one-line summary of the validators and their attestations. Kept for compatibility with the CLI of the earliest Phalanx releases,
-    /// which displays this field.
-    pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
-    pub is_working: Option<bool>,
-    /// Whether the cluster's validators are earning. This can be true even if this node is not signing. `None` if the node does not know,
-    /// or runs release 0.7.0 or earlier.
+    pub is_working: bool,
+    /// Whether the cluster's validators are earning. This can be true even if this node is not signing. `None` if the node does not know.
     pub is_earning: Option<bool>,
-    /// Whether this node can sign the next duty. `None` if the status comes from a node that runs release 0.7.0 or earlier, which does not
-    /// send this field.
-    pub can_sign: Option<bool>,
+    /// Whether this node can sign the next duty.
+    pub can_sign: bool,
     /// How many more node failures the cluster can tolerate.
     pub margin: Margin,
     /// The state of every node, in operator order.
@@ -44,17 +35,14 @@ pub struct Verdict {
     /// The current problems, costliest first.
     #[serde(rename = "troubles")]
     pub problems: Vec<Finding>,
-    /// Things that the operator has to do although nothing is wrong, such as approving a cluster change or making a backup. `None` if the
-    /// status comes from a node that runs release 0.5.0 or earlier.
-    pub tasks: Option<Vec<Finding>>,
+    /// Things that the operator has to do although nothing is wrong, such as approving a cluster change or making a backup.
+    pub tasks: Vec<Finding>,
     /// Whether the tests of readiness for the Gloas fork have passed, in machine-readable form. The last entry of `Verdict::facts` says the
-    /// same as text. Defaults to `ForkReadiness::Untested` if the status comes from a node that runs release 0.6.0 or earlier.
+    /// same as text.
     pub gloas: crate::gloas::ForkReadiness,
-    /// The Gloas fork's date and readiness, formatted for display. Always `None` if the status comes from a node that runs release 0.7.0 or
-    /// earlier.
-    pub gloas_text: Option<String>,
-    /// What the node is waiting for during startup, or `None` if it is not waiting. Always `None` in a status that was served by release
-    /// 0.7.0 or earlier.
+    /// The Gloas fork's date and readiness, formatted for display.
+    pub gloas_text: String,
+    /// What the node is waiting for during startup, or `None` if it is not waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
 }
@@ -62,7 +50,7 @@ pub struct Verdict {
 impl Verdict {
     /// Returns the findings that the operator should act on, in order of priority.
     pub fn to_do(&self) -> impl Iterator<Item = &Finding> {
-        self.problems.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
+        self.problems.iter().chain(&self.tasks).filter(|finding| !finding.is_symptom)
     }
 
     /// Summarises the node states, for example as `3 of 4 nodes online`.
@@ -108,9 +96,6 @@ pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
 }
 
 /// A problem that loses money or puts it at risk.
-///
-/// In the `/status.json` of release 0.5.0 or earlier, a finding has only `key`, `level`, `title` and `help`. The other fields then get
-/// their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Finding {
@@ -142,8 +127,6 @@ pub struct Finding {
     pub is_symptom: bool,
     /// When the node first saw the problem, in Unix seconds. Set only for ongoing problems. So it is `None` for a pending operator action
     /// such as an approval, and for a past failure, whose time is in `failed_slot`.
-    ///
-    /// Also `None` if the node runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_s: Option<u64>,
     /// The row of `phalanx check` that shows the finding.

@@ -102,7 +102,8 @@ fn no_combination_of_facts_makes_lines_that_contradict_each_other() {
     }
     for facts in all {
         let verdict = diagnose(&facts);
-        let lines = [vec![verdict.title.clone()], verdict.facts.clone(), verdict.advice.clone()].concat();
+        let lines =
+            [vec![verdict.title.clone()], verdict.facts.clone(), super::tests::advice(&verdict)].concat();
         let has = |part: &str| lines.iter().any(|line| line.contains(part));
         for (one, other) in CONTRADICTIONS {
             assert!(!(has(one) && has(other)), "{one:?} and {other:?}: {lines:#?}");
@@ -112,7 +113,10 @@ fn no_combination_of_facts_makes_lines_that_contradict_each_other() {
             "a line comes twice: {lines:#?}"
         );
         assert!(verdict.level != Level::Good || verdict.state == ClusterState::Working, "{lines:#?}");
-        assert!(verdict.level != Level::Wrong || !verdict.advice.is_empty(), "nothing to do: {lines:#?}");
+        assert!(
+            verdict.level != Level::Wrong || verdict.to_do().next().is_some(),
+            "nothing to do: {lines:#?}"
+        );
         assert!(facts.slashed > facts.acknowledged || !has("signing anywhere else"), "{lines:#?}");
         let is_free = Restart::of(&verdict, &facts) == Some(Restart::Survived);
         let is_needed = verdict.nodes[0].text == "works" && has("failure will stop the cluster");

@@ -127,7 +127,7 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
 fn a_forgotten_fork_is_a_problem_of_a_node_that_goes_on_working() {
     let verdict = diagnose(&Facts { gloas_announced: Some(FORK_S), ..healthy(4) });
     assert!(verdict.has(Subject::Gloas));
-    assert_eq!((verdict.level, verdict.is_working), (Level::Poor, Some(true)));
+    assert_eq!((verdict.level, verdict.is_working), (Level::Poor, true));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_sync_committee_keeps_the_nodes_of_an_exited_validator_running() {
     let mut facts = Facts { active: 0, stages: [(Stage::Exited, None)].into_iter().collect(), ..healthy(4) };
     assert_eq!(diagnose(&facts).to_do().count(), 0);
     facts.is_in_sync_committee = true;
-    assert!(diagnose(&facts).advice[0].starts_with("Keep the node running"));
+    assert!(super::tests::advice(&diagnose(&facts))[0].starts_with("Keep the node running"));
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn earning_and_signing_are_separate_checks() {
     ];
     for (row, (changes, is_earning, can_sign)) in cases.into_iter().enumerate() {
         let verdict = diagnose(&after(changes));
-        assert_eq!((verdict.is_earning, verdict.can_sign), (is_earning, Some(can_sign)), "row {row}");
+        assert_eq!((verdict.is_earning, verdict.can_sign), (is_earning, can_sign), "row {row}");
 
         let is_reassuring = verdict.facts[0].starts_with("The validators are still earning");
         assert_eq!(is_reassuring, row == 6, "row {row}");

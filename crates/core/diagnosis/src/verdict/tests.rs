@@ -19,9 +19,13 @@ fn shown(nodes: usize, change: impl FnOnce(&mut Facts)) -> String {
     format!(
         "{:?}, {}: {}",
         verdict.level,
-        if verdict.is_working == Some(true) { "working" } else { "stopped" },
+        if verdict.is_working { "working" } else { "stopped" },
         verdict.title
     )
+}
+
+pub(super) fn advice(verdict: &Verdict) -> Vec<String> {
+    verdict.to_do().map(|finding| finding.help.clone()).collect()
 }
 
 const NO_MARGIN: &str = "Poor, working: 3 of 4 nodes working, one more failure will stop the cluster";
@@ -37,14 +41,13 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
     assert_eq!(
         serde_json::to_value(diagnose(&facts)).expect("JSON"),
         serde_json::json!({
-            "level": "poor", "title": margin, "detail": "1 of 1 validator is active, 1 of 1 attestation done",
+            "level": "poor", "title": margin,
             "state": "working", "is_working": true, "is_earning": true, "can_sign": true,
             "facts": [
                 "Operator 2 is offline", "1 validator active", "1 of 1 attestation succeeded in recent epochs",
                 "Gloas fork: not scheduled on this network",
             ],
             "gloas": "untested", "gloas_text": "not scheduled on this network",
-            "advice": [help],
             "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
             "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is offline")],
             "troubles": [{
@@ -97,7 +100,7 @@ fn too_few_peers_stop_the_cluster_at_once_and_the_others_are_not_blamed() {
         (facts.nodes[2].is_connected, facts.nodes[3].is_silent) = (false, true);
         let verdict = diagnose(&facts);
         assert_eq!(verdict.title, "Cluster down: 2 of 4 nodes online, 3 needed");
-        assert_eq!((verdict.level, verdict.is_working), (Level::Wrong, Some(false)));
+        assert_eq!((verdict.level, verdict.is_working), (Level::Wrong, false));
         let subjects: Vec<Subject> = verdict.problems.iter().map(|finding| finding.key).collect();
         assert_eq!(subjects, [Subject::Standstill, Subject::Peer(2), Subject::Peer(3)]);
     }
@@ -263,7 +266,8 @@ fn the_words_of_each_scene_are_those_of_the_snapshot() {
     let words = |(name, change): Scene| {
         let mut facts = healthy(4);
         change(&mut facts);
-        let Verdict { level, state, title, facts, advice, .. } = diagnose(&facts);
+        let verdict = diagnose(&facts);
+        let (advice, Verdict { level, state, title, facts, .. }) = (advice(&verdict), verdict);
         let lines = facts
             .iter()
             .map(|fact| format!("  {fact}\n"))
@@ -357,7 +361,7 @@ fn a_node_whose_home_has_moved_names_the_line_for_the_others() {
     facts.nodes.iter_mut().for_each(|node| node.is_connected = false);
     let to = "192.0.2.2:3610".parse().expect("a socket");
     facts.ways.moved = Some(Move { from: [192, 0, 2, 1].into(), to });
-    assert!(diagnose(&facts).advice[0].contains("add 0=192.0.2.2:3610 to their --p2p-peers"));
+    assert!(advice(&diagnose(&facts))[0].contains("add 0=192.0.2.2:3610 to their --p2p-peers"));
 }
 
 #[test]
@@ -401,9 +405,9 @@ fn an_ignored_setting_is_shown_and_leaves_the_verdict_good() {
     let verdict = diagnose(&facts);
     assert_eq!(verdict.level, Level::Good);
     assert!(
-        verdict.advice.iter().any(|step| step.contains("notifiy in phalanx.toml")),
+        advice(&verdict).iter().any(|step| step.contains("notifiy in phalanx.toml")),
         "{:?}",
-        verdict.advice
+        advice(&verdict)
     );
 }
 
@@ -417,15 +421,12 @@ fn a_proposer_config_mismatch_is_a_problem_and_an_update_is_only_a_task() {
     let verdict = diagnose(&facts);
     assert_eq!(verdict.level, Level::Poor);
     assert_eq!(String::from(verdict.problems[0].key), "proposer_config");
-    assert_eq!(verdict.advice, ["It differs. Delete it."]);
+    assert_eq!(advice(&verdict), ["It differs. Delete it."]);
 
     facts.proposer_config = ProposerConfigState::Rewritten;
     let verdict = diagnose(&facts);
     assert_eq!(verdict.level, Level::Good);
-    assert_eq!(
-        Vec::from_iter(verdict.tasks.iter().flatten().map(|task| task.key.name())),
-        ["client_restart"]
-    );
+    assert_eq!(Vec::from_iter(verdict.tasks.iter().map(|task| task.key.name())), ["client_restart"]);
 }
 
 #[test]

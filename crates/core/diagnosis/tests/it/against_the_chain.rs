@@ -107,7 +107,7 @@ impl Run {
 
     fn restart_if_advised(&mut self, node: usize) {
         let quiet_slots = self.cluster.status(node).next.quiet_slots;
-        if quiet_slots >= 3 && self.cluster.verdict(node).is_working == Some(true) && self.random.bool() {
+        if quiet_slots >= 3 && self.cluster.verdict(node).is_working && self.random.bool() {
             let slots = self.random.u64(..=(quiet_slots - 3).min(8));
             self.advised_restarts += 1;
             self.reboot(node, slots);

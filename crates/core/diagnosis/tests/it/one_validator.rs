@@ -84,7 +84,7 @@ fn the_word_of_the_operator_whose_client_has_failed_ends_the_finding_at_all_node
     let (mut trial, slot) = after_a_block(home_staker(), SIGNS_NO_BLOCKS, &[3])?;
     for node in ALL {
         let verdict = trial.cluster.verdict(*node);
-        assert!(verdict.has(Subject::Unsigned(3)) && verdict.is_working == Some(true), "{verdict:?}");
+        assert!(verdict.has(Subject::Unsigned(3)) && verdict.is_working, "{verdict:?}");
         assert!(verdict.problems[0].step.ends_with(&format!("run `phalanx status --dismiss {slot}`.")));
     }
 

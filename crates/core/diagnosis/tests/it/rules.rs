@@ -135,9 +135,9 @@ impl Trial {
 
     pub(crate) fn require_good(&self) -> Result<(), String> {
         for node in self.cluster.running() {
-            let Verdict { level, title, advice, .. } = self.cluster.verdict(node);
+            let Verdict { level, title, problems, .. } = self.cluster.verdict(node);
             if level != Level::Good {
-                return Err(format!("node {node} still says \"{title}\": {advice:?}"));
+                return Err(format!("node {node} still says \"{title}\": {problems:?}"));
             }
         }
         let now = self.cluster.world.slot().0;

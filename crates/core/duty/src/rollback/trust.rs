@@ -78,8 +78,6 @@ pub(crate) struct Trust {
     recording_since: BTreeMap<PeerIndex, Time>,
     /// For each peer, the time since which that peer has received all of this node's messages. The peer's report of what this node has
     /// signed is complete only from then on.
-    ///
-    /// Peers on an older release do not report this time, so they are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
     /// How far back the peers' reports of this node's signatures are complete. An older signature may be missing from all the reports.
     /// `None` until enough peers have reported.
@@ -200,8 +198,6 @@ impl Trust {
 
     /// Stores when the unbroken contact between `peer` and this node began, by the peer's clock. The peer may have missed signatures that
     /// this node sent before then.
-    ///
-    /// Pass `None` for a peer on an older release, which does not report this time. Such a peer is assumed to have had no interruptions.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -217,12 +213,7 @@ impl Trust {
     /// not said, or if its clock disagrees with the local clock.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         // To see our signatures, the peer must both be recording and be connected to us. So use the later of the two start times.
-        let recording_since = *self.recording_since.get(peer)?;
-        let Some(&linked_since) = self.linked_since.get(peer) else {
-            // Older releases do not report gaps in their link to us, so use the peer's `recording_since`.
-            return Some(recording_since);
-        };
-        Some(recording_since.max(linked_since))
+        Some(*self.recording_since.get(peer)?.max(self.linked_since.get(peer)?))
     }
 
     /// Records that a second process may have been signing with this node's key shares until now.

@@ -73,7 +73,7 @@ fn a_leaders_own_builder_cannot_displace_a_trusted_promise() {
     }
 }
 
-/// The node without the list stands for one of release 0.4.0. Another node is dead, so the quorum needs it.
+/// Another node is dead, so the quorum needs the one without the list.
 #[test]
 fn a_node_without_the_list_costs_no_block() {
     for round in 1..=3 {

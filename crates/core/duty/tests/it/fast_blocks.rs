@@ -251,8 +251,8 @@ fn the_envelope_leaves_even_if_no_client_signs_the_block() {
     world.nodes.iter_mut().for_each(|node| node.client = sim::world::client::Client::SignsSomethingElse);
     world.run_until_slot(5);
     let payload = Duty::new(eth::Slot(2), duty::DutyKind::Payload);
-    for node in 0..4 {
-        let reason = world.nodes[node].events.iter().find_map(|(_, event)| match event {
+    for (node, state) in world.nodes.iter().enumerate() {
+        let reason = state.events.iter().find_map(|(_, event)| match event {
             duty::EngineEvent::Over(report) if report.duty == payload => report.missed,
             _ => None,
         });
@@ -260,7 +260,7 @@ fn the_envelope_leaves_even_if_no_client_signs_the_block() {
     }
 }
 
-/// A peer that has just been downgraded would combine the signatures, and submit a blinded block that no builder knows.
+/// A peer that has just moved to Charon would combine the signatures, and submit a blinded block that no builder knows.
 #[test]
 fn signatures_of_a_block_whose_payload_is_held_are_not_for_old_peers() {
     let mut world = running(homes(4), 0);

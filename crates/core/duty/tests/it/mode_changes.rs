@@ -14,7 +14,7 @@ use crate::node::{Node, Outputs, said};
 const SLOT: u64 = 10;
 const OLD: PeerIndex = PeerIndex(3);
 
-/// The peer comes back with an earlier release. It was new on its last connection, so it counts as old only after a vote or 2.5 s.
+/// The peer comes back with Charon. It was new on its last connection, so it counts as old only after a vote or 2.5 s.
 fn downgrade(node: &mut Node) -> Outputs {
     let mut all = node.step(Input::Disconnected(OLD));
     all.0.extend(node.step(Input::Connected(OLD)).0);

@@ -48,7 +48,7 @@ fn beside_a_dead_node_no_block_on_its_old_head_is_signed_and_attestations_have_t
     }
 }
 
-/// An earlier release sends no reports and does not hold itself back.
+/// Charon sends no reports and does not hold itself back.
 #[test]
 fn the_weaker_rules_accept_no_block_on_its_old_head_either() {
     let mut world = running(Settings { uplink_mbit: None, old_nodes: vec![0], ..homes(4) }, 1);

@@ -292,7 +292,7 @@ impl Scene {
             at: self.node.now,
             seen: Some(seen),
             since: Some(Time(-1)),
-            linked_since: None,
+            linked_since: Some(Time(-1)),
             duplicate: None,
         };
         self.step(Input::WatermarkReply { from: PeerIndex(peer), reply });

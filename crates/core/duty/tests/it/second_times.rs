@@ -44,7 +44,7 @@ fn report(scene: &mut Scene, peers: &[u8], duplicate: Option<InstanceId>) {
             at: scene.node.now,
             seen: None,
             since: Some(Time(-1)),
-            linked_since: None,
+            linked_since: Some(Time(-1)),
             duplicate,
         };
         scene.step(Input::WatermarkReply { from: PeerIndex(*peer), reply });

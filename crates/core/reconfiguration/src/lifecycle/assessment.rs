@@ -62,7 +62,7 @@ impl Comparison {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
         }
-        // A switch is pending if either node is about to switch to the other's lock. A peer on an older release does not report its next
+        // A switch is pending if either node is about to switch to the other's lock. Charon does not report its next
         // lock, so assume that it will switch to ours.
         let is_switch_pending = self.is_our_next_lock || self.peer_will_switch_to_ours.unwrap_or(true);
         // `Other` means that the peer runs a different lock, and nothing suggests new key shares. So one of the locks probably just has

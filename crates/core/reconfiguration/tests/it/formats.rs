@@ -44,7 +44,7 @@ fn messages_never_change() {
 }
 
 #[test]
-fn queries_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_read() {
+fn queries_keep_their_form() {
     let mut scene = Scene::new();
     let id = scene.suggest(1, exit());
     scene.approve(&[0, 1], id);
@@ -60,15 +60,11 @@ fn queries_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_re
     let expected =
         r#"{"exit_files":{"epoch":"5","validators":[{"position":0,"index":"7"}],"recipient":"age1x"}}"#;
     assert_eq!(content.expect("it is written"), expected);
-    let of_earlier_release = serde_json::from_str::<Query>(&json).expect("it is read");
-    assert_eq!(
-        [of_earlier_release, query].map(|requesting| requesting.response(&scene.pools[1]).len()),
-        [0, 1]
-    );
+    assert_eq!(query.response(&scene.pools[1]).len(), 1);
 }
 
 #[test]
-fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one() {
+fn a_list_of_builders_keeps_its_form() {
     let list = r#"{"timestamp":7,"builders":[{"url":"https://a","data":"0x61","keys":[],"trusted_gwei":0}]}"#;
     let json = format!(r#"{{"builders":{list}}}"#);
     let content: Content = serde_json::from_str(&json).expect("it is read");
@@ -80,14 +76,12 @@ fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one()
         serde_json::from_str(list).expect("it is read"),
         &[],
     ));
-    let of_release_0_4 = format!(r#"{{"lock":"{}","has":{{}},"knows_exit_files":true"#, scene.lock.lock_hash);
+    let start = format!(r#"{{"lock":"{}","has":{{}},"knows_exit_files":true"#, scene.lock.lock_hash);
     let signed = "0x7ea4e3dad54f18c433b86a300c430d470892b39c0414dea5001fb2dbdd3b0383";
-    let written = format!(
-        r#"{of_release_0_4},"knows_builders":true,"builders":{{"list":{list},"signed":"{signed}"}}}}"#
-    );
+    let written =
+        format!(r#"{start},"knows_builders":true,"builders":{{"list":{list},"signed":"{signed}"}}}}"#);
     assert_eq!(serde_json::to_string(&query).expect("it is written"), written);
 
     scene.suggest(1, content);
-    let of_release_0_4: Query = serde_json::from_str(&format!("{of_release_0_4}}}")).expect("it is read");
-    assert_eq!([of_release_0_4, query].map(|requesting| requesting.response(&scene.pools[1]).len()), [0, 1]);
+    assert_eq!(query.response(&scene.pools[1]).len(), 1);
 }

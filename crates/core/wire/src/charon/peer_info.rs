@@ -24,8 +24,7 @@ pub struct PeerInfo {
     pub started_at_ns: i64,
     /// Whether the peer uses blocks from builders.
     pub builder_api: bool,
-    /// Whether the peer copied its `builder_api` setting from the other nodes, because its operator has not set it. Always false for a peer
-    /// on release 0.6.0, which does not report this.
+    /// Whether the peer copied its `builder_api` setting from the other nodes, because its operator has not set it.
     pub follows_on_builders: bool,
     /// The name that the operator has given the peer.
     pub nickname: String,
@@ -33,12 +32,11 @@ pub struct PeerInfo {
     pub client: String,
     /// Whether the peer can perform its duties for all validators in its lock. `None` if its software does not report this.
     pub is_able: Option<bool>,
-    /// The peer's Phalanx release, such as `0.2.0`. Empty for Charon, and for releases that do not report it.
+    /// The peer's Phalanx release, such as `0.8.0`. Empty for Charon.
     pub release: String,
     /// Whether the peer has a backup of all its key shares for its current lock. `None` if its software does not report this.
     pub has_backup: Option<bool>,
-    /// Whether the peer has promised to stop signing with its current key shares, by storing an expiry epoch for them in its slashing DB. A
-    /// peer on Phalanx 0.4.0 never sets this.
+    /// Whether the peer has promised to stop signing with its current key shares, by storing an expiry epoch for them in its slashing DB.
     pub has_promised: bool,
     /// The hash of the new cluster lock that the peer has after a cluster change, but does not use yet. Empty if there is no such lock, and
     /// `None` if the peer's software does not report this.
@@ -48,12 +46,12 @@ pub struct PeerInfo {
     /// The operator indices of the nodes that the sender depends on as relays. For each peer that the sender can reach only through one
     /// other cluster node, the list has that relaying node's index. So an index appears twice if that node is the only route to two peers.
     pub sole_relays: Vec<u8>,
-    /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
+    /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5).
     pub gloas_gaps: u32,
     /// The latest slot in which the sender failed to sign, for a cause that its operator has since marked as fixed with `phalanx status
-    /// --dismiss`. The other nodes then stop warning about that failure. Release 0.6.0 never sets this.
+    /// --dismiss`. The other nodes then stop warning about that failure.
     pub repaired_slot: Option<u64>,
-    /// Whether the peer can sign the next duty. `None` for Charon, and for releases up to 0.7.0.
+    /// Whether the peer can sign the next duty. `None` for Charon.
     pub ability: Option<Ability>,
 }
 
@@ -91,7 +89,7 @@ impl PeerInfo {
             sent_at: Some(timestamp(self.sent_at_ns)),
             git_hash: self.git_hash.clone(),
             started_at: Some(timestamp(self.started_at_ns)),
-            // Release 0.6.0 counts this field as an operator's choice.
+            // Peers count this field as an operator's choice.
             builder_api_enabled: self.builder_api && !self.follows_on_builders,
             followed_builder_api: if self.follows_on_builders { Some(self.builder_api) } else { None },
             nickname: self.nickname.clone(),

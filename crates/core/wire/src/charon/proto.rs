@@ -40,7 +40,7 @@ pub(crate) struct PeerInformation {
     /// add.
     #[prost(bool, optional, tag = "1000")]
     pub(crate) is_able: Option<bool>,
-    /// The sender's Phalanx release, such as `0.2.0`. It cannot go in `version`, because peers that run Obol's Charon client read that
+    /// The sender's Phalanx release, such as `0.8.0`. It cannot go in `version`, because peers that run Obol's Charon client read that
     /// field as a Charon version, such as `v1.11`.
     #[prost(string, tag = "1001")]
     pub(crate) release: String,
@@ -74,7 +74,7 @@ pub(crate) struct PeerInformation {
     /// Without the option, a node follows the cluster: it accepts builder blocks if more than half of the operators have explicitly enabled
     /// them.
     ///
-    /// The result cannot go in `builder_api_enabled`, because peers on Phalanx 0.6.0 would count it as an operator's explicit choice. So
+    /// The result cannot go in `builder_api_enabled`, because peers would count it as an operator's explicit choice. So
     /// that field is false whenever this one is set.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,

@@ -59,11 +59,11 @@ pub(super) struct WatermarkReply {
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
     /// Since when the replying peer has been recording which attestations and blocks the other nodes sign, in nanoseconds since genesis.
-    /// `marks` may lack older signatures. The time is reset if the peer is down for more than a slot. Earlier releases omit this field.
+    /// `marks` may lack older signatures. The time is reset if the peer is down for more than a slot.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
     /// When the replying peer's uninterrupted contact with the querying node began, in nanoseconds since genesis. The peer may have missed
-    /// signatures that the node sent before then. Earlier releases omit it.
+    /// signatures that the node sent before then.
     #[prost(sint64, optional, tag = "6")]
     pub(super) linked_since_ns: Option<i64>,
 }

@@ -7,18 +7,15 @@ use slashing::{Handover, HandoverChange};
 
 use super::State;
 use super::digest::{Digest, Row};
-use super::schema::{
-    CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, from_sql_number, sql_number, version_of,
-};
+use super::schema::{CREATE_HANDOVER, from_sql_number, raise_version, sql_number};
 
 /// Reads the ledger's handover, if any, and adds its row to `digest`. A handover sets the last epoch in which the current key shares may
 /// sign.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
-    // A ledger has `HANDOVER_VERSION` only while it has a handover.
-    if version_of(connection)? != HANDOVER_VERSION {
+    if !connection.table_exists(None, "turn")? {
         return Ok(None);
     }
-    // The handover table is named `turn`.
+
     let (last_epoch, slots_per_epoch) =
         connection.query_row("SELECT last_epoch, slots_per_epoch FROM turn WHERE id = 1", [], |row| {
             Ok((row.get(0)?, row.get(1)?))
@@ -38,8 +35,11 @@ impl State<'_> {
         connection: &Connection,
         change: HandoverChange,
     ) -> rusqlite::Result<()> {
+        // A program that reads a lower version could overlook the table.
+        raise_version(connection)?;
+
         if let Some(handover) = self.handover.take() {
-            connection.execute_batch(DROP_HANDOVER)?;
+            connection.execute_batch("DROP TABLE turn")?;
             // The digest is an XOR of row hashes, so toggling the old row removes it.
             self.digest.toggle(row(handover)?);
         }

@@ -14,7 +14,7 @@ use slashing::{Contents, Floor, StoreError};
 
 use super::access::{self, Lock, beside};
 use super::digest::{Digest, Row};
-use super::schema::{APPLICATION_ID, BASE_SCHEMA_VERSION, HANDOVER_VERSION, TABLES, version_of};
+use super::schema::{APPLICATION_ID, SCHEMA_VERSION, TABLES, raise_version, version_of};
 use super::{Owner, SqliteStore};
 use crate::Error;
 
@@ -91,6 +91,12 @@ pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Er
     }
     let file_lock = lock_result?;
     open_locked(path, owner, file_lock)
+}
+
+pub(super) fn upgrade(path: &Path) -> Result<(), Error> {
+    let path = &find(path)?;
+    let mut store = open_locked(path, None, Lock::take(path)?)?;
+    Ok(store.change(|connection, _| raise_version(connection))?)
 }
 
 /// Checks the slashing protection database and opens it for writing. If `owner` is given, the database must belong to that network and
@@ -187,10 +193,9 @@ fn examine_database(path: &Path, connection: &Connection) -> Result<(), Error> {
     if verdict != "ok" {
         return Err(corrupt(verdict));
     }
-    // Two schema versions exist. `HANDOVER_VERSION` is the higher one, so the error names it as the newest known version.
     match version_of(connection).map_err(|error| ledger_error(path, error))? {
-        BASE_SCHEMA_VERSION | HANDOVER_VERSION => Ok(()),
-        found => Err(Error::UnknownSchema { path: path.to_owned(), found, known: HANDOVER_VERSION }),
+        1..=SCHEMA_VERSION => Ok(()),
+        found => Err(Error::UnknownSchema { path: path.to_owned(), found, known: SCHEMA_VERSION }),
     }
 }
 
@@ -254,7 +259,8 @@ impl SqliteStore {
         // `new_validators_of` also checks the owner. It fails if the ledger belongs to someone else.
         self.added = self.new_validators_of(owner)?;
         self.previous_lock = if self.lock_hash == owner.lock_hash { None } else { Some(self.lock_hash) };
-        self.prepare_for_commits(owner.lock_hash, contents)
+        self.prepare_for_commits(owner.lock_hash, contents)?;
+        Ok(self.change(|connection, _| raise_version(connection))?)
     }
 
     /// Makes a newly opened slashing DB ready for writing. Call this only after the file has passed all checks. `contents` holds the
@@ -348,7 +354,7 @@ fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
     let write = || {
         connection.execute_batch(TABLES)?;
         connection.pragma_update(None, "application_id", APPLICATION_ID)?;
-        connection.pragma_update(None, "user_version", BASE_SCHEMA_VERSION)?;
+        raise_version(&connection)?;
         // This is the header row. Its `id` is 1, and its `in_use` is 0.
         connection
             .execute("INSERT INTO ledger VALUES (1, ?1, ?2, 0, ?3)", (network, lock_hash, &digest.0))?;

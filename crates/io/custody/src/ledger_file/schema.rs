@@ -7,17 +7,14 @@ use slashing::{AttestationEpochs, Floor};
 /// Marks the file as a Phalanx ledger in SQLite's header ("PHLX").
 pub(super) const APPLICATION_ID: i32 = 0x5048_4c58;
 
-/// The schema version of an ordinary slashing protection database.
-///
-/// While the database stores an expiry epoch for the key shares, it has [`HANDOVER_VERSION`] instead. An older release would ignore the
-/// expiry and keep signing, so the higher version makes that release refuse the file.
-pub(super) const BASE_SCHEMA_VERSION: i32 = 1;
+/// The schema version that a ledger has once a node has opened it. The lower versions have the same tables. The number only makes programs
+/// that do not know the rest of the data directory refuse it.
+pub(super) const SCHEMA_VERSION: i32 = 3;
 
-/// The schema version of a slashing protection database whose key shares are being handed over to new ones. Such a database stores the last
-/// epoch in which the old shares may sign, in the table that [`CREATE_HANDOVER`] adds.
-///
-/// An older release would ignore that epoch and keep signing. The higher version makes such a release refuse the file.
-pub(super) const HANDOVER_VERSION: i32 = 2;
+/// Sets [`SCHEMA_VERSION`].
+pub(super) fn raise_version(connection: &Connection) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "user_version", SCHEMA_VERSION)
+}
 
 /// The schema version of a file.
 pub(super) fn version_of(connection: &Connection) -> rusqlite::Result<i32> {
@@ -70,14 +67,6 @@ pub(super) const CREATE_HANDOVER: &str = "
         last_epoch INTEGER NOT NULL,
         slots_per_epoch INTEGER NOT NULL CHECK (slots_per_epoch > 0)
     ) STRICT;
-    PRAGMA user_version = 2;
-";
-
-/// Undoes [`CREATE_HANDOVER`], for when a planned switch to new key shares is abandoned. Drops the table with the current shares' expiry
-/// epoch, and restores schema version 1.
-pub(super) const DROP_HANDOVER: &str = "
-    DROP TABLE turn;
-    PRAGMA user_version = 1;
 ";
 
 /// Converts a number for SQLite. The ledger refuses numbers of 2^63 and above, so a failure here is a bug.

@@ -97,10 +97,10 @@ fn a_ledger_of_a_later_release_is_refused() {
     let (directory, _, _) = closed_ledger();
     let path = directory.path().join("ledger.sqlite");
     let connection = rusqlite::Connection::open(&path).expect("opens");
-    connection.pragma_update(None, "user_version", 3).expect("writes");
+    connection.pragma_update(None, "user_version", 4).expect("writes");
     drop(connection);
     let refused = history_at(&path).expect_err("schema 3");
-    assert!(matches!(refused, Error::UnknownSchema { found: 3, .. }), "{refused}");
+    assert!(matches!(refused, Error::UnknownSchema { found: 4, .. }), "{refused}");
 }
 
 #[test]

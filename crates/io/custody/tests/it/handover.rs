@@ -43,15 +43,26 @@ fn a_promise_survives_closing_upkeep_and_a_kill() {
 }
 
 #[test]
-fn releases_that_do_not_know_of_promises_refuse_a_ledger_with_one() {
+fn a_ledger_of_a_lower_version_keeps_its_promise_and_gets_the_current_version() {
     let (directory, owner) = (fast_directory(), owner([key(1)]));
     let path = directory.path().join("ledger.sqlite");
+    let lower_to = |version: i32| {
+        let connection = rusqlite::Connection::open(&path).expect("opens");
+        connection.pragma_update(None, "user_version", version).expect("writes");
+    };
     drop(create(&path, &owner));
-    assert_eq!(schema_version(&path), 1);
+    assert_eq!(schema_version(&path), 3);
+
+    lower_to(1);
+    SqliteStore::upgrade(&path).expect("the disk works");
+    assert_eq!(schema_version(&path), 3);
+
     promise(&mut open(&path, &owner));
-    assert_eq!(schema_version(&path), 2, "the first release reads 1 alone");
+    lower_to(2);
+    assert!(open(&path, &owner).handover().is_some());
+    assert_eq!(schema_version(&path), 3);
+
     open(&path, &owner).withdraw_handover().expect("the disk works");
-    assert_eq!(schema_version(&path), 1);
     let mut ledger = open(&path, &owner);
     assert_eq!(ledger.handover(), None);
     record_votes(&mut ledger, [key(1)], 11);
@@ -59,12 +70,7 @@ fn releases_that_do_not_know_of_promises_refuse_a_ledger_with_one() {
 
 #[test]
 fn a_removed_promise_is_detected() {
-    for change in [
-        "UPDATE turn SET last_epoch = 99",
-        "DELETE FROM turn",
-        "PRAGMA user_version = 1",
-        "DROP TABLE turn; PRAGMA user_version = 1",
-    ] {
+    for change in ["UPDATE turn SET last_epoch = 99", "DELETE FROM turn", "DROP TABLE turn"] {
         let (directory, owner) = (fast_directory(), owner([key(1)]));
         let path = directory.path().join("ledger.sqlite");
         promise(&mut create(&path, &owner));

@@ -1,8 +1,7 @@
 //! During a key ceremony that changes the cluster, exchanges the builder registrations that have replaced those in the cluster lock
 //! (docs/protocol/registrations.md).
 //!
-//! The exchange has its own libp2p protocol. So peers that do not support it can still take part in the ceremony: Charon (Obol's
-//! distributed validator client) and earlier Phalanx releases.
+//! The exchange has its own libp2p protocol. So Charon, which does not support it, can still take part in the ceremony.
 
 use std::sync::Arc;
 use std::time::Duration;

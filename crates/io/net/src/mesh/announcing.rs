@@ -14,8 +14,8 @@ use crate::address::{
     with_twins,
 };
 
-/// The maximum number of its own addresses that this node announces. A peer on an earlier release keeps at most 16 addresses for this node,
-/// and drops arbitrary ones beyond that. Announcing 12 leaves room for four that the peer's operator has configured.
+/// The maximum number of its own addresses that this node announces. It leaves a peer room for the addresses that its
+/// operator has configured.
 const ANNOUNCED: usize = 12;
 
 /// How often the addresses are re-announced while some peer has no direct connection. libp2p may send an announcement on a dead connection.

@@ -10,10 +10,6 @@ use std::task::{Context, Poll, Waker};
 use libp2p::PeerId;
 use parking_lot::Mutex;
 
-/// The target that log filters and the JSON log use for this module. It keeps the module's former name, `allowance`, so that existing
-/// filters still work.
-const LOG_TARGET: &str = "net::multiplexer::allowance";
-
 /// The bytes charged to a peer's quota of unread data for each buffered Yamux frame, in addition to its payload. This covers the frame's
 /// memory overhead. Without it, one-byte frames would count as almost free.
 const FRAME_OVERHEAD: usize = 160;
@@ -160,7 +156,7 @@ impl Account {
         let Some((&key, _)) = open.max_by_key(|(_, stream)| stream.bytes) else { return };
         self.end(key);
         if let Some(peer) = self.to_name.take() {
-            tracing::warn!(target: LOG_TARGET, topic = "p2p", %peer, "Peer exceeded the receive buffer limit, resetting its largest streams");
+            tracing::warn!(topic = "p2p", %peer, "Peer exceeded the receive buffer limit, resetting its largest streams");
         }
     }
 }

@@ -155,7 +155,7 @@ impl Opener {
                 Ok(ACCEPTED) => return Ok((protocol, stream)),
                 Ok(BUSY) => return Err(OpenError::Busy),
                 Ok(_) => {}
-                // An earlier release refuses the protocol of subprotocols itself.
+                // Charon refuses the protocol of subprotocols itself.
                 Err(error) if super::is_rejection(&error) => break,
                 Err(_) => return Err(OpenError::ConnectionClosed),
             }

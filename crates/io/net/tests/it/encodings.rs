@@ -112,7 +112,7 @@ async fn a_large_value_reaches_a_new_host_and_is_confirmed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_message_holds_up_no_other_and_does_not_wait_for_the_negotiation() {
     let (node, mut peer) = host_and_raw_peer(Limits { send_deadline: TIMEOUT, ..Limits::default() }).await;
-    let mut shared = peer.speak("consensus", Some("2.0.0")).await;
+    let mut shared = peer.speak("consensus", true).await;
     // The first one does not fit into its stream's window, and is never read.
     node.host.send_consensus(To::All, &proposal_for(2_000, 8), true, later());
     let _unread = peer.offered(FAST).await;
@@ -126,43 +126,36 @@ async fn a_large_message_holds_up_no_other_and_does_not_wait_for_the_negotiation
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_peers_get_votes_with_their_values_and_nothing_that_they_cannot_read() {
-    for version in [Some("1.0.0"), None] {
-        let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
-        let mut stream = peer.speak("consensus", version).await;
-        for slot in [5, 6] {
-            let bare = ConsensusMessage { values: Vec::new(), ..prepare(0, 4) };
-            node.host.send_consensus(To::All, &bare, false, later());
-            node.host.send_message(To::All, &skip(), later());
-            node.host.send_consensus(To::All, &prepare(0, slot), false, later());
-            let mut own = match version {
-                Some(_) => None,
-                None => Some(peer.accept(Class::Consensus.id()).await),
-            };
-            let received = next_frame(own.as_mut().unwrap_or(&mut stream)).await;
-            assert_eq!(received, Some(charon::encode_consensus(&prepare(0, slot))));
-            if let Some(own) = &mut own {
-                assert_eq!(next_frame(own).await, None, "Charon reads one message from a stream");
-                own.close().await.expect("the connection is open");
-            }
-        }
-        assert_eq!(node.metric("p2p_messages_lost", ""), 0.0);
+    let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
+    let _declined = peer.speak("consensus", false).await;
+    for slot in [5, 6] {
+        let bare = ConsensusMessage { values: Vec::new(), ..prepare(0, 4) };
+        node.host.send_consensus(To::All, &bare, false, later());
+        node.host.send_message(To::All, &skip(), later());
+        node.host.send_consensus(To::All, &prepare(0, slot), false, later());
+
+        let mut own = peer.accept(Class::Consensus.id()).await;
+        assert_eq!(next_frame(&mut own).await, Some(charon::encode_consensus(&prepare(0, slot))));
+        assert_eq!(next_frame(&mut own).await, None, "Charon reads one message from a stream");
+        own.close().await.expect("the connection is open");
     }
+    assert_eq!(node.metric("p2p_messages_lost", ""), 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_new_peers_get_bundles() {
-    for version in [Some("2.0.0"), Some("1.0.0"), None] {
+    for is_phalanx in [true, false] {
         let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
-        let mut stream = peer.speak("partials", version).await;
+        let mut stream = peer.speak("partials", is_phalanx).await;
         let (set, codec) = (partials(0, 9), node.host.codec());
         node.host.send_partials(To::All, &set, later());
-        let received = match version {
-            Some(_) => next_frame(&mut stream).await,
-            None => next_frame(&mut peer.accept(Class::Partials.id()).await).await,
-        };
-        let expected =
-            if version == Some("2.0.0") { codec.encode_bundle(&set) } else { codec.encode_partials(&set) };
-        assert_eq!(received, Some(expected), "{version:?}");
+
+        if is_phalanx {
+            assert_eq!(next_frame(&mut stream).await, Some(codec.encode_bundle(&set)));
+        } else {
+            let mut own = peer.accept(Class::Partials.id()).await;
+            assert_eq!(next_frame(&mut own).await, Some(codec.encode_partials(&set)));
+        }
     }
 }
 
@@ -173,17 +166,21 @@ async fn a_peer_that_changes_its_version_gets_the_last_votes_again_in_its_new_en
     let (fast, old) = (phalanx::encode_vote(&vote, false), charon::encode_consensus(&vote));
     node.host.send_message(To::All, &PeerMessage::Status(status()), expires);
     node.host.send_consensus(To::All, &vote, false, expires);
-    let mut stream = peer.speak("consensus", Some("2.0.0")).await;
+    let mut stream = peer.speak("consensus", true).await;
     assert_eq!(next_frame(&mut stream).await, Some(phalanx::encode_message(&PeerMessage::Status(status()))));
     assert_eq!(next_frame(&mut stream).await, Some(fast.clone()));
     // The status is never sent again.
-    for (version, expected) in [("2.0.0", &fast), ("1.0.0", &old), ("2.0.0", &fast)] {
+    for (is_phalanx, expected) in [(true, &fast), (true, &fast), (false, &old)] {
         drop(peer);
         node.wait_for_disconnected(1).await;
         peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
         node.wait_for_connected(1).await;
-        stream = peer.speak("consensus", Some(version)).await;
-        assert_eq!(next_frame(&mut stream).await.as_ref(), Some(expected), "{version}");
+        let mut shared = peer.speak("consensus", is_phalanx).await;
+        let received = match is_phalanx {
+            true => next_frame(&mut shared).await,
+            false => next_frame(&mut peer.accept(Class::Consensus.id()).await).await,
+        };
+        assert_eq!(received.as_ref(), Some(expected), "{is_phalanx}");
     }
 }
 
@@ -192,14 +189,14 @@ async fn a_peer_that_misses_an_offer_gets_another_and_what_was_held_back() {
     let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
     node.host.send_message(To::All, &skip(), later());
     drop(peer.offered(FAST).await);
-    let mut stream = peer.speak("consensus", Some("2.0.0")).await;
+    let mut stream = peer.speak("consensus", true).await;
     assert_eq!(next_frame(&mut stream).await, Some(phalanx::encode_message(&skip())));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_delay() {
     let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
-    let (mut stream, sent) = (peer.speak("consensus", Some("2.0.0")).await, phalanx::encode_message(&skip()));
+    let (mut stream, sent) = (peer.speak("consensus", true).await, phalanx::encode_message(&skip()));
     node.host.send_message(To::All, &skip(), later());
     assert_eq!(next_frame(&mut stream).await.as_ref(), Some(&sent));
     // The backoff preserves the messages for the next session of a peer that is shutting down. The statuses sent below must not shorten it.
@@ -233,7 +230,7 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_del
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn signatures_on_a_broken_stream_are_sent_again_although_no_further_message_follows() {
     let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
-    let mut stream = peer.speak("partials", Some("2.0.0")).await;
+    let mut stream = peer.speak("partials", true).await;
     let set = partials(0, 9);
     let sent = Some(node.host.codec().encode_bundle(&set));
     node.host.send_partials(To::All, &set, later());

@@ -96,23 +96,27 @@ async fn an_incomplete_message_is_dropped_after_the_deadline() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shared_stream_outlives_bad_messages_but_not_a_large_one() {
-    const SHARED: &str = "/phalanx/consensus/1.0.0";
+    const SHARED: &str = "/phalanx/consensus/2.0.0";
+    let vote = |slot| frame(&wire::phalanx::encode_vote(&prepare(1, slot), true));
     let (mut node, peer) = host_and_raw_peer(hasty()).await;
+
     let mut stream = peer.open(SHARED).await;
-    let bytes = [consensus_bytes(5), frame(&[0xff; 40]), consensus_bytes(6)].concat();
-    stream.write_all(&bytes).await.expect("the connection is open");
+    stream.write_all(&[vote(5), frame(&[0x01; 40]), vote(6)].concat()).await.expect("the connection is open");
     stream.flush().await.expect("the connection is open");
     expect_consensus(&mut node, 5).await;
-    assert!(node.wait_for_fault(1).await.starts_with("consensus: invalid protobuf"));
+    assert!(node.wait_for_fault(1).await.starts_with("consensus: "));
     expect_consensus(&mut node, 6).await;
-    // Announces 16 KiB and one byte.
-    peer.send(SHARED, &[0x81, 0x80, 0x01]).await;
+
+    // The second frame announces 16 KiB and one byte.
+    peer.send(SHARED, &[&vote(7)[..], &[0x81, 0x80, 0x01]].concat()).await;
+    expect_consensus(&mut node, 7).await;
     let fault = node.wait_for_fault(1).await;
     assert_eq!(fault, "consensus: a frame of 16385 bytes exceeds the limit of 16384");
+
     // The first stream has been silent for longer than a message may take.
-    stream.write_all(&consensus_bytes(7)).await.expect("the connection is open");
+    stream.write_all(&vote(8)).await.expect("the connection is open");
     stream.flush().await.expect("the connection is open");
-    expect_consensus(&mut node, 7).await;
+    expect_consensus(&mut node, 8).await;
 }
 
 /// A peer that fills its slots with idle streams does not harm others, and its own messages pass after the deadline.

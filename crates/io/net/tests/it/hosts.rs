@@ -138,7 +138,7 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
     let mut node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     node.wait_for_connected(1).await;
-    let _refused = peer.speak("consensus", None).await;
+    let _refused = peer.speak("consensus", false).await;
     let sent: Vec<ConsensusMessage> = (9..17).map(|slot| proposal_for(500, slot)).collect();
     sent.iter().for_each(|message| node.host.send_consensus(To::All, message, true, soon()));
     for message in &sent {

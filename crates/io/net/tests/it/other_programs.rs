@@ -76,7 +76,7 @@ async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_it
 async fn a_peer_that_refuses_its_protocols_while_it_starts_gets_the_signatures_afterwards() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let _declined_offer = peer.speak("partials", None).await;
+    let _declined_offer = peer.speak("partials", false).await;
     node.host.send_partials(To::All, &partials(0, 9), Instant::now() + TIMEOUT);
     // After other failures, a message has only three attempts.
     for _ in 0..4 {
@@ -94,7 +94,7 @@ async fn refused_signatures_are_given_up_when_they_expire() {
     // This peer refuses pings too, for which the node would end the connection at about the same time.
     let node = start(with_host(config(0, 2), |host| host.limits.ping_failures = u32::MAX)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let _declined_offer = peer.speak("partials", None).await;
+    let _declined_offer = peer.speak("partials", false).await;
     let expires = Instant::now() + Duration::from_secs(2);
     node.host.send_partials(To::All, &partials(0, 9), expires);
 

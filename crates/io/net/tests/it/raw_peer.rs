@@ -139,24 +139,14 @@ impl RawPeer {
         }
     }
 
-    /// Negotiates an incoming shared stream for `consensus` or `partials`. Accepts `version`, or rejects every version as Charon does.
-    pub(crate) async fn speak(&mut self, topic: &str, version: Option<&str>) -> SubstreamBox {
-        let newest = format!("/phalanx/{topic}/2.0.0");
-        let (mut stream, offer) = self.offered(&newest).await;
-        let mut response = offer[..offer.len() - newest.len() - 2].to_vec();
-        for offered in ["2.0.0", "1.0.0"] {
-            let line = frame(format!("/phalanx/{topic}/{offered}\n").as_bytes());
-            if offered != "2.0.0" {
-                assert_eq!(read_line(&mut stream).await, line);
-            }
-            let is_taken = version == Some(offered);
-            response.extend(if is_taken { line } else { frame(b"na\n") });
-            stream.write_all(&std::mem::take(&mut response)).await.expect("the connection is open");
-            stream.flush().await.expect("the connection is open");
-            if is_taken {
-                break;
-            }
-        }
+    /// Negotiates an incoming shared stream for `consensus` or `partials`. Accepts it, or rejects it as Charon does.
+    pub(crate) async fn speak(&mut self, topic: &str, is_phalanx: bool) -> SubstreamBox {
+        let shared = format!("/phalanx/{topic}/2.0.0");
+        let (mut stream, offer) = self.offered(&shared).await;
+
+        let rejection = [&offer[..offer.len() - shared.len() - 2], &frame(b"na\n")].concat();
+        stream.write_all(if is_phalanx { &offer } else { &rejection }).await.expect("the connection is open");
+        stream.flush().await.expect("the connection is open");
         stream
     }
 

@@ -115,7 +115,7 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_of_an_earlier_release_ignores_a_query_and_is_not_blamed() {
+async fn a_peer_without_subprotocols_ignores_a_query_and_is_not_blamed() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     let (requester, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;

@@ -15,10 +15,6 @@ use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// The `tracing` target of this module's events, as it appears in log filters and in the JSON log. It is set explicitly, and differs from
-/// the module's path.
-const LOG_TARGET: &str = "signer::signers::pursuit";
-
 /// How long to wait for a signer before sending a hedged request: a second copy, while the first stays pending. It is short because, from
 /// Gloas on, a block must be ready within three seconds.
 ///
@@ -132,7 +128,7 @@ impl WatchedSigner {
         health.last_response_at = Some(Instant::now());
         let had_failed = health.rests_until.take().is_some();
         if had_failed {
-            tracing::info!(target: LOG_TARGET, topic = "sign", signer = self.signer.name(), "Signer is back online");
+            tracing::info!(topic = "sign", signer = self.signer.name(), "Signer is back online");
         }
     }
 
@@ -147,7 +143,6 @@ impl WatchedSigner {
         health.rests_until = Some(Instant::now() + REST);
         if is_first_failure {
             tracing::warn!(
-                target: LOG_TARGET,
                 topic = "sign",
                 signer = self.signer.name(),
                 reason,

@@ -118,7 +118,7 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
         terminal::say("Invitation retracted. It can no longer be used.")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let none = "you have no open suggestion to retract. To withdraw ETH, see `phalanx validators --help`";
+    let none = "you have no open suggestion to retract";
     let entry = pending_changes.choose(chosen, fits, none)?;
     ensure!(
         entry.author == pending_changes.pool().me(),

@@ -280,8 +280,7 @@ fn combine(
 /// Records that this operator holds pre-signed exit files for the validators in `held`. The node keeps this record to show who may be able
 /// to exit each validator.
 ///
-/// `held` should cover the files that already existed too, because an earlier release of Phalanx may have written them without recording
-/// them.
+/// `held` should cover the files that already existed too, because an interrupted run may not have recorded them.
 fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
     let mut exits = Vec::new();
     for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {

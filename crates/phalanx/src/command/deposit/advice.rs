@@ -219,7 +219,7 @@ pub(in crate::command) fn unreported_backups(
 }
 
 /// Checks the validators to be funded for withdrawal addresses that would burn the stake. Such an address is an error on mainnet, and a
-/// returned warning elsewhere. The lock may come from another program or an earlier release, so its addresses may be unchecked.
+/// returned warning elsewhere. The lock may come from another program, so its addresses may be unchecked.
 fn burned_stakes(advice: &Advice, lock: &Lock) -> anyhow::Result<Vec<String>> {
     let paid: BTreeSet<_> =
         advice.unpaid.iter().chain(advice.top_ups.iter().map(|top_up| &top_up.key)).collect();

@@ -42,7 +42,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     let discard = |store: &ExitStore| store.discard(|key, _| keys.contains(key)).map(BTreeSet::from_iter);
     let [copies, pending, complete] = &stores;
     pending.note_staying(&keys)?;
-    // Release 0.3.0 reads only the notes of single epochs.
+    // These notes remain if the operator later signs an exit for another epoch.
     for (key, exit) in known.iter().filter(|(key, _)| keys.contains(key)) {
         pending.note_dropped(key, exit.epoch)?;
     }

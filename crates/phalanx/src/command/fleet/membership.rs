@@ -14,7 +14,7 @@ use store::{DataDirectory, cluster_files, names};
 
 use crate::environment::runtime;
 use crate::fleet::{Fleet, Member, Ports};
-use crate::settings::fleet::monitoring_address;
+use crate::settings::fleet::{forget_unused_addresses, monitoring_address};
 use crate::terminal;
 
 /// The timeout for connecting to a local port.
@@ -35,6 +35,17 @@ pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
             terminal::one_line(&directory.display().to_string())
         )
     };
+
+    if directory.join(names::LAST_START).exists() && !may_run(&fleet, &member)? {
+        for flag in forget_unused_addresses(&fleet, directory)? {
+            let file = directory.join(names::CONFIGURATION);
+            terminal::warn(Some(format!(
+                "{name} no longer uses its last --{flag}. To keep it, set {flag} in {}",
+                file.display()
+            )));
+        }
+    }
+
     let peers = port_for_peers(&member, ports);
     let monitoring = monitoring_address(directory, Some(ports)).unwrap_or(ports.monitoring());
     terminal::warn(shared_port(&fleet, &member)?);

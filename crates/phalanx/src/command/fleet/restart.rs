@@ -80,7 +80,7 @@ fn may_stop(
     }
     // The trial startup may have taken minutes, so query the cluster's margin after it.
     let (status, _) = runtime.block_on(node.query()).map_err(unreachable)?;
-    if !status.is_working() || !node.can_be_spared(&status) {
+    if !status.verdict.is_working || !node.can_be_spared(&status) {
         return Err(left_alone(
             "This node is unhealthy, or its cluster cannot afford to have it offline. Check `phalanx fleet status` and try again later.",
         ));
@@ -127,7 +127,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
     let mut responded = Instant::now();
     loop {
         match runtime.block_on(node.query()) {
-            Ok((status, _)) if status.is_working() => return Ok(()),
+            Ok((status, _)) if status.verdict.is_working => return Ok(()),
             Ok(_) => responded = Instant::now(),
             Err(_) => {}
         }

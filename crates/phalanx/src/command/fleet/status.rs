@@ -138,7 +138,6 @@ impl Node {
 
     /// Returns true if a threshold of the other nodes can sign without this one.
     pub(super) fn can_be_spared(self, status: &NodeStatus) -> bool {
-        // The first releases do not report how many nodes are needed.
         let me = status.peers.iter().position(|peer| peer.is_me).unwrap_or(usize::MAX);
         status.verdict.can_spare(me) && status.verdict.margin.able > self.lock.cluster_definition.threshold
     }
@@ -194,7 +193,7 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
         causes.push("Backup needed. Run `phalanx fleet backup`.".to_owned().into());
     }
     let level = match verdict.level {
-        _ if !status.is_working() => Level::Wrong,
+        _ if !status.verdict.is_working => Level::Wrong,
         status::Level::Wrong => Level::Wrong,
         status::Level::Good if causes.is_empty() => Level::Good,
         _ => Level::Poor,
@@ -219,9 +218,9 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     let is_own = status.node.operator.as_ref() == Some(&change.author);
     let progress = if change.waits_for_me {
         " needs your approval. Run `phalanx fleet approve`".to_owned()
-    } else if is_own && stage_of(change) == ChangeStage::Collection {
+    } else if is_own && change.stage == ChangeStage::Collection {
         " has been approved. Run `phalanx fleet suggest exit-files` again to collect the files".to_owned()
-    } else if stage_of(change) == ChangeStage::Approvals {
+    } else if change.stage == ChangeStage::Approvals {
         let mut missing: Vec<String> =
             change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
         missing.sort();
@@ -231,16 +230,6 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     };
     let text = format!("A suggestion to {title}{progress}.");
     Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
-}
-
-/// Returns the stage of a suggested cluster change. A node that runs Phalanx 0.6.0 or earlier reports no stage, so the stage is then
-/// inferred from the human-readable text in `change.state`.
-fn stage_of(change: &Change) -> ChangeStage {
-    match change.stage {
-        ChangeStage::Other if change.state.ends_with("collect the files") => ChangeStage::Collection,
-        ChangeStage::Other if change.state.starts_with("approved by") => ChangeStage::Approvals,
-        stage => stage,
-    }
 }
 
 #[cfg(test)]

@@ -25,9 +25,7 @@ pub(super) struct Greeting {
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,
-    /// Warnings about config file lines that the node ignores. Defaults to empty, because release 0.6.0 does not send this field. A parent
-    /// process that still runs 0.6.0 may start a newer binary as its child.
-    #[serde(default)]
+    /// Warnings about config file lines that the node ignores.
     pub(super) ignored_settings: Vec<String>,
     /// Whether the log goes to a terminal.
     pub(super) is_at_terminal: bool,

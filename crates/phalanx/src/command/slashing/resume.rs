@@ -109,8 +109,8 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
 /// Loads the evidence that the node's cluster lock was replaced, and the cluster changes that operators have suggested. Returns `None` if
 /// neither is stored.
 ///
-/// The evidence consists of messages in which operators sign that a change produced a new lock. Release 0.2.0 stored these messages only
-/// with the suggested changes, so any found there are included.
+/// The evidence consists of messages in which operators sign that a change produced a new lock. Those that are stored with the
+/// suggested changes are included.
 fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
@@ -167,7 +167,6 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     }
     proofs.mark_abandoned(id);
     store::replacement_proofs::write(&data, &proofs)?;
-    store::replacement_proofs::note_void_for_older_releases(&data, &proofs)?;
     eprintln!(
         "This node now treats suggestion {id} as cancelled. Earlier backups do not record this, so run `phalanx backup`."
     );

@@ -1,6 +1,5 @@
 //! The sections that `phalanx status --verbose` adds.
 
-use cluster::OperatorName;
 use cluster::words::count;
 use diagnosis::nicknames_first;
 use diagnosis::status::{BeaconNodes, Change, DutyStatus, NodeStatus, OperatorClients, Outcome, Peer};
@@ -76,9 +75,8 @@ fn tallies(duties: &[DutyStatus]) -> Vec<String> {
         let sum = |number: fn(&DutyStatus) -> Option<usize>| {
             ended().filter_map(number).fold(0, usize::saturating_add)
         };
-        // A node of an older release may count a signature twice.
         let expected = sum(|duty| Some(duty.expected));
-        let done = sum(|duty| Some(duty.done)).min(expected);
+        let done = sum(|duty| Some(duty.done));
         let included = remark(sum(|duty| duty.included).min(done), "included so far");
         let left_out = remark(sum(|duty| duty.left_out), "not included");
         let known = (expected > 0)
@@ -101,11 +99,7 @@ fn tallies(duties: &[DutyStatus]) -> Vec<String> {
 }
 
 fn operators(peers: &[Peer]) -> Vec<String> {
-    // A node of an older release has only the names of metrics.
-    let name = |(position, peer): (usize, &Peer)| {
-        peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(&peer.name).to_string())
-    };
-    let names: Vec<String> = peers.iter().enumerate().map(name).collect();
+    let names: Vec<String> = peers.iter().map(|peer| peer.operator.clone().unwrap_or_default()).collect();
     aligned(&names, peers.iter().map(participation))
 }
 
@@ -229,10 +223,10 @@ mod tests {
     }
 
     #[test]
-    fn operators_are_numbered_also_if_the_node_is_of_an_older_release() {
+    fn the_operators_signatures_are_aligned() {
         let peers = [
-            json!({ "name": "a", "is_me": true, "signed": 1, "expected": 1 }),
-            json!({ "name": "b", "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
+            json!({ "operator": "operator 0 (a)", "is_me": true, "signed": 1, "expected": 1 }),
+            json!({ "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
         ];
         assert_eq!(
             operators(&read::<Vec<_>>(peers)),

@@ -105,8 +105,8 @@ fn time_text(time: u64, now: u64) -> String {
 
 fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, String)> {
     let verdict = &status.verdict;
-    let validators = figures.stake.as_ref().map_or(verdict.detail.clone(), |stake| validators(stake, status));
-    let mut rows = vec![("Validators", validators)];
+    let mut rows =
+        Vec::from_iter(figures.stake.as_ref().map(|stake| ("Validators", validators(stake, status))));
 
     // The day's figures lag by two epochs, so they would hide an outage that has just begun.
     let last_day = figures.earnings.as_ref().and_then(|earnings| last_day(earnings, status));
@@ -131,7 +131,7 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     if open > 0 {
         rows.push(("Changes", format!("{open} pending, see `phalanx changes`")));
     }
-    rows.push(("Gloas fork", verdict.gloas_text.clone().unwrap_or_else(|| verdict.gloas.text().to_owned())));
+    rows.push(("Gloas fork", verdict.gloas_text.clone()));
 
     rows.retain(|(_, text)| !text.is_empty());
     rows
@@ -218,10 +218,7 @@ fn slots_text(slots: u64, status: &NodeStatus) -> String {
 
 fn restart(status: &NodeStatus) -> Option<String> {
     let next = &status.next;
-    let Some(restart) = next.restart else {
-        // Up to release 0.7.0, a working node has this advice only as the last of its sentences.
-        return next.lines.last().filter(|_| status.is_working() && next.lines.len() > 1).cloned();
-    };
+    let restart = next.restart?;
 
     let quiet = slots_text(next.quiet_slots, status);
     Some(match (restart, next.quiet_slots) {
@@ -294,40 +291,12 @@ mod tests {
     }
 
     #[test]
-    fn the_first_release_has_a_headline_too_and_its_text_stays_on_its_line() {
-        let status =
-            json!({ "ready": { "text": "it\nwaits" }, "peers": [{ "name": "a\nb", "is_me": true }] });
-        assert_eq!(
-            screen(status),
-            "Not ready
-
-FAIL  It\\nwaits.
-
-Next duty     no upcoming proposals
-Gloas fork    readiness not fully verified
-Dashboard     URL
-
-#  OPERATOR    STATUS  SIGNED  PING  CLIENTS  VERSION
-0  a\\nb (you)  online       -     -  -        -"
+    fn a_nodes_text_stays_on_its_line() {
+        let problem = json!({ "cause": "it\nwaits" });
+        let screen = screen(
+            json!({ "verdict": { "troubles": [problem] }, "peers": [{ "name": "a\nb", "is_me": true }] }),
         );
-    }
-
-    #[test]
-    fn a_release_without_findings_keeps_its_problems_approvals_and_backup() {
-        let screen = screen(json!({
-            "verdict": { "title": "Not ready", "troubles": [{ "title": "A is silent", "remedy": "Ask." }] },
-            "changes": [{ "id": "7f3a", "title": "exit 1 validator", "waits_for_me": true, "expires_s": 86_400 }],
-            "backup_due": "Make one.",
-        }));
-        let head = "Not ready
-
-WARN  A is silent.
-      help: Ask.
-TODO  Approval needed: exit 1 validator.
-      help: Run `phalanx approve 7f3a` by 1970-01-02 00:00:00 UTC.
-TODO  Make one.
-";
-        assert!(screen.starts_with(head), "{screen}");
+        assert!(screen.contains("it\\nwaits") && screen.contains("a\\nb (you)"), "{screen}");
     }
 
     #[test]

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use net::{PeerAddress, RelaySource};
+use store::config_file::quoted;
+use store::names;
 
 use super::place::Place;
 use crate::arguments::Run;
-use crate::settings::{MADE_BY_UP, quoted};
 
 /// Writes the new node's `phalanx.toml`, with its file paths, peers and relays. It goes into the directory in which `phalanx up` keeps its
 /// progress until the keys are generated.
@@ -16,7 +17,12 @@ pub(super) fn write(
     relays: &[RelaySource],
     run: &Run,
 ) -> anyhow::Result<()> {
-    let one = |key: &str, path: &Path| format!("{key} = {}\n", quoted(&path.display().to_string()));
+    // A bare name stays right when the directory is moved or copied.
+    let is_standard = |path: &Path, name: &str| path == place.data().join(name);
+    let one = |key: &str, path: &Path, name: &str| {
+        let is_bare = is_standard(&run.node.lock_file, names::LOCK) && is_standard(path, name);
+        format!("{key} = {}\n", quoted(&if is_bare { name.to_owned() } else { path.display().to_string() }))
+    };
     let list = |key: &str, values: Vec<String>| {
         let values: Vec<String> = values.iter().map(|value| quoted(value)).collect();
         if values.is_empty() { String::new() } else { format!("{key} = [{}]\n", values.join(", ")) }
@@ -26,11 +32,15 @@ pub(super) fn write(
         RelaySource::Url(url) => url.to_string(),
         RelaySource::Address(address) => address.to_string(),
     };
-    let keystores = run.signing.validator_keys_dir.as_deref().map(|path| one("validator-keys-dir", path));
+    let keystores = run
+        .signing
+        .validator_keys_dir
+        .as_deref()
+        .map(|path| one("validator-keys-dir", path, names::KEYSTORES));
     let text = [
-        format!("{MADE_BY_UP} Every command reads it, so you may add settings.\n"),
-        one("lock-file", &run.node.lock_file),
-        one("private-key-file", &run.node.private_key_file),
+        "# Made by `phalanx up`. Every command reads it, so you may add settings.\n".to_owned(),
+        one("lock-file", &run.node.lock_file, names::LOCK),
+        one("private-key-file", &run.node.private_key_file, names::PRIVATE_KEY),
         keystores.unwrap_or_default(),
         list("p2p-tcp-address", run.p2p_tcp_address.iter().map(ToString::to_string).collect()),
         list("p2p-peers", peers.collect()),
@@ -95,9 +105,8 @@ mod tests {
         assert_eq!(started(&kept, &[], |text| text).p2p_peers, kept);
     }
 
-    /// Earlier releases wrote every multiaddr into the file, and escaped it as JSON does.
     #[test]
-    fn a_node_starts_with_whatever_addresses_an_earlier_release_has_kept() {
+    fn a_node_starts_with_whatever_addresses_its_file_has() {
         let relays =
             ["https://relay.example/a,b", "https://relay.example/"].map(|url| url.parse().expect("a relay"));
         let run = started(&addresses(), &relays, |text| text.replace("\\u007f", "\u{7f}"));

@@ -28,13 +28,8 @@ pub(super) struct Place {
 impl Place {
     pub(super) fn new(data: &Path) -> anyhow::Result<Place> {
         let inside = data.join(names::SET_UP);
-        // Earlier releases kept the set-up beside the directory. One that they began goes on there.
-        let beside =
-            data.file_name().map(|name| data.with_file_name(format!("{}-setup", name.to_string_lossy())));
-        let is_begun = |setup: &PathBuf| {
-            [names::FIRST_OPERATOR, names::INVITED_OPERATOR].iter().any(|name| setup.join(name).exists())
-        };
-        let setup = if exists(&inside)? { inside } else { beside.filter(is_begun).unwrap_or(inside) };
+        let setup =
+            if exists(&inside)? { inside } else { store::migrations::set_up_beside(data).unwrap_or(inside) };
         Ok(Place { data: data.to_owned(), setup })
     }
 

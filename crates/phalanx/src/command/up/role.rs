@@ -179,7 +179,7 @@ fn resume_creator(
     let states_params = !arguments.cluster.withdrawal_addresses.is_empty();
     let changed = if states_params { changed_flags(saved, &params(arguments)?) } else { String::new() };
     if changed.is_empty() {
-        // An earlier release may have saved the default. Once the DKG has begun it has to finish, and the fees are changed afterwards.
+        // The saved parameters may have the wrong fee recipient. Once the DKG has begun it has to finish, and the fees are changed afterwards.
         if !place.journal().exists() {
             let first_step =
                 if creator.has_members() { format!("{}, ", start_over(place)) } else { String::new() };

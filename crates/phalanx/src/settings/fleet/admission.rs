@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use anyhow::Context;
 
-use super::own_addresses;
+use super::{ADDRESSES, own_addresses};
 use crate::errors::Help;
 use crate::fleet::{Fleet, MOST_CLUSTERS, Member, Ports, require_name, same_key};
 
@@ -24,8 +24,7 @@ impl Member {
     /// Nodes on one machine are assigned ports in sets of three, such as 21007, 22007 and 23007. A node that is configured to listen on
     /// 22007 occupies that whole set.
     fn own_ports(&self) -> Vec<Ports> {
-        let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
-        own_addresses(&self.directory, &flags)
+        own_addresses(&self.directory, &ADDRESSES)
             .iter()
             .filter_map(|address| Ports::around(address.port()))
             .collect()

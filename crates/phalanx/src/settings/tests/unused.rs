@@ -6,6 +6,10 @@ use super::*;
 
 /// `config check` for a node that `started_by` has started, with this text in its own file or in the file of `--config-file`.
 fn checked(started_by: &str, is_own_file: bool, text: &str) -> Settings {
+    checked_or_refused(started_by, is_own_file, text).0
+}
+
+fn checked_or_refused(started_by: &str, is_own_file: bool, text: &str) -> (Settings, String) {
     let name = if is_own_file { names::CONFIGURATION } else { "other.toml" };
     let (place, data_dir) = directory(&[(names::KEYSTORES, "")]);
     resolved(started_by, &[&data_dir, "--beacon-node=http://a"]).0.save();
@@ -13,7 +17,7 @@ fn checked(started_by: &str, is_own_file: bool, text: &str) -> Settings {
 
     let config_file = format!("--config-file={}", place.path().join(name).display());
     let words = [data_dir.as_str(), &config_file];
-    resolved("config check", &words[..if is_own_file { 1 } else { 2 }]).0
+    resolved("config check", &words[..if is_own_file { 1 } else { 2 }])
 }
 
 #[test]
@@ -24,7 +28,7 @@ fn every_flag_of_every_other_command_is_reported_with_advice() {
         keys.extend(flag.get_all_aliases().unwrap_or_default().into_iter().map(str::to_owned));
         keys.insert(name);
     }
-    keys.retain(|key| node.flag(key).is_none());
+    keys.retain(|key| node.flag(key).is_none() && key != "json");
     assert!(keys.len() > 100);
     let text: String = keys.iter().map(|key| format!("{key} = \"secret\"\n")).collect();
 
@@ -43,15 +47,14 @@ fn every_flag_of_every_other_command_is_reported_with_advice() {
 }
 
 #[test]
-fn every_flag_of_a_node_counts_or_is_reported() {
+fn every_flag_of_a_node_counts_or_is_reported_or_refused() {
     let node = resolved("run", &[]).0;
     let keys: Vec<&str> = node.flags.iter().filter_map(Arg::get_long).collect();
-    let text: String = keys.iter().map(|key| format!("{key} = \"1\"\n")).collect();
 
-    let settings = checked("up", true, &text);
     for key in keys {
+        let (settings, error) = checked_or_refused("up", true, &format!("{key} = \"1\""));
         let counts = settings.given(key).is_some_and(|setting| matches!(setting.origin, Origin::NodeFile(_)));
-        assert!(counts || warns(&settings, &format!("{key} in ")), "{key}");
+        assert!(counts || warns(&settings, &format!("{key} in ")) || error.contains(key), "{key}: {error}");
     }
 }
 

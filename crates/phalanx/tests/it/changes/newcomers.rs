@@ -95,7 +95,7 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     assert_has(&scene.at(0, "suggest add-operator --no-wait --qr").well().stdout, &["█"]);
     let withdrawn = invite(&scene, "add-operator");
     assert_has(&scene.at(0, "changes").well().stdout, &["An unused invitation is valid"]);
-    scene.at(0, "withdraw").well();
+    scene.at(0, "retract").well();
     let line = invite(&scene, "add-operator");
     let mut late = Running::start(&mut up(&scene, "late", &beacon, &withdrawn));
 

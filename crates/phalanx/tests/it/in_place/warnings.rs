@@ -53,7 +53,7 @@ fn the_status_has_every_warning_of_approve_and_follows_changes() {
     let back = cluster.agree(&[3], &["fee-recipient", ADDRESS, "--gas-limit", "45000000"]);
     cluster.assert_same_warnings(&back, "to the previous address");
 
-    let addresses = ["--withdrawal-address", OTHER_ADDRESS, "--fee-recipient-address", ADDRESS];
+    let addresses = ["--withdrawal-addresses", OTHER_ADDRESS, "--fee-recipient-addresses", ADDRESS];
     let validators = cluster.agree(&[0], &[&["validators", "1"], &addresses[..]].concat());
     cluster.assert_same_warnings(&validators, "no validator in this cluster uses the withdrawal address");
 

@@ -355,15 +355,6 @@ struct Surroundings<'a> {
     others: String,
 }
 
-/// Returns a `--log-level` value that logs at `level` and also logs every missed duty.
-fn log_level(level: &str) -> String {
-    // These levels suppress nothing, but earlier releases recognise them only without a suffix.
-    if ["debug", "trace"].contains(&level.to_ascii_lowercase().as_str()) {
-        return level.to_owned();
-    }
-    format!("{level},missed_duty=debug")
-}
-
 impl Surroundings<'_> {
     /// Builds the node's `phalanx run` arguments.
     fn arguments(&self) -> Result<Vec<String>, Error> {
@@ -375,7 +366,7 @@ impl Surroundings<'_> {
             ("--validator-api-address", self.validator_api.to_string()),
             ("--monitoring-address", self.monitoring.to_string()),
             ("--nickname", format!("node{}", self.index)),
-            ("--log-level", log_level(&self.options.log_level)),
+            ("--log-level", format!("{},missed_duty=debug", self.options.log_level)),
         ];
         let mut flags = Vec::from(flags);
         if !self.options.relay_only {

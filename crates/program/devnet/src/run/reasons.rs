@@ -21,9 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// about an epoch.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log messages that indicate a missed duty. Phalanx 0.7.0 and earlier use only `duty missed`, and suppress repeats of that warning, so
-/// they may not log every miss.
-const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
+/// The log messages that indicate a missed duty.
+const MESSAGES: [&str; 2] = ["Missed duty", "Duty missed"];
 
 const NO_REASON: &str = "no running Phalanx node expected this duty";
 
@@ -182,7 +181,7 @@ mod tests {
         let key = GroupKey(PublicKeyBytes([0xAB; 48]));
         let line = |reason: &str| {
             format!(
-                "2026-01-01T00:00:00Z  WARN duty missed topic=\"tracker\" duty=9/aggregator key={key} \
+                "2026-01-01T00:00:00Z  WARN Duty missed topic=\"tracker\" duty=9/aggregator key={key} \
                  step=\"agree\" reason=\"{reason}\" text=\"duty=1/proposer, too.\" shares=[1, 2]"
             )
         };

@@ -32,7 +32,7 @@ fn the_last_day_has_each_epochs_inclusion_and_marks_gaps() {
     crate::import_rows(file.path(), &rows[..], || Ok(())).expect("imported");
     assert_eq!(last_day(6).attestations, [Some([3, 3, 0]), None, None]);
 
-    // Release 0.7.0 has no such table.
+    // A stored history may lack the table.
     rusqlite::Connection::open(file.path())
         .and_then(|it| it.execute("DROP TABLE inclusion", []))
         .expect("dropped");

@@ -48,7 +48,7 @@ impl ChainClient {
     async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
         let store = self.config.complete_exits.clone();
         let epoch = exit.message.epoch;
-        let is_wanted = spawn_blocking(move || !store.withholds(&key, epoch)).await.unwrap_or(false);
+        let is_wanted = spawn_blocking(move || !store.is_dropped(&key, epoch)).await.unwrap_or(false);
         if !is_wanted {
             self.note_exit(key, exit, Outcome::Dropped, "");
         }

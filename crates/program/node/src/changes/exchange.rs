@@ -26,7 +26,7 @@ const SUBPROTOCOL: &str = "changes/1";
 /// against a lost message.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The delay before retrying a peer that did not respond. The peer might be starting up or running an older release.
+/// The delay before retrying a peer that did not respond. The peer might be starting up or running Charon.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The minimum interval between two requests to a peer for messages about suggested cluster changes. A peer triggers a request by claiming
@@ -113,7 +113,9 @@ impl Exchange {
         if query.has_more_than(&Query::of(pool)) {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
-        self.builder_reports.note(request.from, query.builders.clone());
+        if let Some(report) = &query.builders {
+            self.builder_reports.note(request.from, report.clone());
+        }
         let missing_messages = query.response(pool);
         let response = serde_json::to_vec(&missing_messages).expect("statements always make JSON");
         request.respond(response);

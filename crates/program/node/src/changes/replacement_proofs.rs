@@ -9,9 +9,6 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// This module's log target. It differs from the module path and must not change, because log filters and the JSON log depend on it.
-const LOG_TARGET: &str = "node::changes::ends";
-
 /// This node's store of proofs that a cluster lock has been replaced by a newer one. All clones share the same state.
 ///
 /// A proof is a set of reports, signed by the operators, that a cluster change has finished. A proof about the current lock tells this node
@@ -28,15 +25,7 @@ impl KnownProofs {
     /// the suggested cluster changes that the operators have abandoned.
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownProofs, store::Error> {
         let proofs = store::replacement_proofs::read(&data, &membership.lock, &membership.key)?;
-        let known = KnownProofs { data, proofs: watch::Sender::new(proofs), needs_write: Arc::default() };
-        // Release 0.3.0 recorded each abandoned change in a marker file. `read` has merged these markers into the proofs. Write the proofs
-        // back to their own file, because backups include that file.
-        let has_abandoned_changes = !known.proofs.borrow().void_changes().is_empty();
-        if has_abandoned_changes {
-            let is_first_attempt = true;
-            known.write_to_disk(&known.proofs.borrow(), is_first_attempt);
-        }
-        Ok(known)
+        Ok(KnownProofs { data, proofs: watch::Sender::new(proofs), needs_write: Arc::default() })
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<ReplacementProofs> {
@@ -102,7 +91,7 @@ impl KnownProofs {
         if let Err(error) = result
             && is_first_attempt
         {
-            tracing::warn!(target: LOG_TARGET, topic = "change", %error, "Failed to save proof that a cluster lock was replaced");
+            tracing::warn!(topic = "change", %error, "Failed to save proof that a cluster lock was replaced");
         }
     }
 }

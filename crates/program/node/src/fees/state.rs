@@ -158,8 +158,7 @@ impl FeeState {
     /// The peer's clock may be ahead, and the peer sends each registration only once. So a registration dated up to `CLOCK_TOLERANCE_S` (60
     /// seconds) in the future is saved, and applied when its time comes.
     ///
-    /// A registration dated further ahead is dropped. Sending one is not misbehaviour, because peers on earlier releases forward such
-    /// registrations.
+    /// A registration dated further ahead is dropped. Sending one is not misbehaviour, because the peer's clock may differ.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,

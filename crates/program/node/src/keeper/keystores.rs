@@ -53,8 +53,8 @@ impl Keystores {
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
     /// - All keystores need the shared passphrase, and it is missing or wrong.
     ///
-    /// For compatibility with earlier releases, the passphrase is not tested here if `keystore-*` files are directly in `directory`. A
-    /// wrong passphrase then only shows when the keystores are decrypted.
+    /// The passphrase is not tested here if `keystore-*` files are directly in `directory`. A node with its own keystores thus starts
+    /// without it, so that it still votes in consensus and can send an alert.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -84,8 +84,7 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(file_errors.into_iter().next().unwrap_or_else(none).into());
         }
-        // If every keystore needs the passphrase and the passphrase is wrong, the node refuses to start. For compatibility with earlier
-        // releases, skip this check if `keystore-*` files are directly in `directory`.
+
         let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))

@@ -107,6 +107,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::RAN_CONFINED, "the keeper writes it before each confined start, and only its presence protects"),
     (names::LEARNED_BUILDER_API, "it holds one bit, which the peers tell again"),
     (names::VC_CONFIG, "the keeper derives it from other files at each start"),
+    (names::VERSION, "the program's tests kill a node at each write of the migration"),
     (names::LAST_START, "it is written once at each start, and a node runs without it"),
     ("verified-lock", "it is written once for each lock, and a start without it verifies the lock again"),
     (

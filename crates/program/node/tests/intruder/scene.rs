@@ -63,6 +63,7 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         let others = [
             names::CONFIGURATION,
             names::LAST_START,
+            names::VERSION,
             "backup.age",
             "former-locks/00000000/validator_keys/keystore-0.json",
         ];
@@ -94,8 +95,9 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
 /// The files that a node must neither read nor change, except for the ledger.
 pub(crate) fn closed_files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let is_closed = |path: &PathBuf| {
-        let is_named =
-            [names::CONFIGURATION, names::LAST_START, "backup.age"].iter().any(|name| path.ends_with(name));
+        let is_named = [names::CONFIGURATION, names::LAST_START, names::VERSION, "backup.age"]
+            .iter()
+            .any(|name| path.ends_with(name));
         is_named || path.parent().is_some_and(|parent| parent.ends_with(names::KEYSTORES))
     };
     let (mut files, mut open) = (BTreeMap::new(), vec![directory.to_owned()]);

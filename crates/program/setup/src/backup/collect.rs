@@ -19,8 +19,8 @@ use store::{DataDirectory, cluster_files, names};
 use zeroize::Zeroizing;
 
 use super::content::{
-    BESIDE_RESULT, Backup, IN_RESULT, KEYMANAGER_TOKEN, KEYSTORES_PASSPHRASE, LEDGER_HISTORY, Manifest,
-    Promise, format_for, in_result, is_known, named_file,
+    BESIDE_RESULT, Backup, FORMAT, IN_RESULT, KEYMANAGER_TOKEN, KEYSTORES_PASSPHRASE, LEDGER_HISTORY,
+    Manifest, Promise, in_result, is_known, named_file,
 };
 use super::error::Error;
 use super::keystores::Keystores;
@@ -94,7 +94,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     files.copy(names::LOCK, lock_file)?;
     files.copy(names::PRIVATE_KEY, &sources.private_key_file)?;
     files.copy_if_there(names::FEE_OVERRIDES, &sources.overrides_file)?;
-    for row in names::TABLE.iter().filter(|row| matches!(row.backup, Fate::Copied(_))) {
+    for row in names::TABLE.iter().filter(|row| matches!(row.backup, Fate::Copied)) {
         match row.shape {
             Shape::File => files.copy_if_there(row.name, &data.path(row.name))?,
             Shape::Directory => files.copy_all(&data.path(row.name), &format!("{}/", row.name), "")?,
@@ -155,7 +155,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         slots_per_epoch: NonZeroU64::new(handover.slots_per_epoch).unwrap_or(NonZeroU64::MIN),
     });
     let manifest = Manifest {
-        format: format_for(files.0.keys()),
+        format: FORMAT,
         made_at: store::clock::unix_now(),
         lock_hash: lock.lock_hash,
         handover,

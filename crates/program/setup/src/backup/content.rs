@@ -131,31 +131,6 @@ impl Backup {
     }
 }
 
-/// Returns the first backup format that includes this file or directory, or `None` if it is never backed up.
-fn first_format(name: &str) -> Option<u64> {
-    match names::TABLE.iter().find(|row| row.name == name)?.backup {
-        Fate::Copied(format) | Fate::Built(format) => Some(format),
-        Fate::Omitted | Fate::Rebuilt => None,
-    }
-}
-
-/// Returns the oldest backup format version that can hold all the files in `paths`.
-///
-/// Each kind of file was added to backups in some format version, and the result is the highest of those versions. Using the oldest
-/// possible version lets as many releases as possible restore the backup.
-pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
-    let since = |path: &String| {
-        if *path == named_file(KEYMANAGER_TOKEN) {
-            5
-        } else if path.ends_with(DROPPED) {
-            2
-        } else {
-            path.split('/').next().and_then(first_format).unwrap_or(1)
-        }
-    };
-    paths.map(since).max().unwrap_or(1)
-}
-
 /// Returns true if `path` is allowed in a backup. No other path is ever written, which prevents path traversal.
 pub(super) fn is_known(path: &str) -> bool {
     let is_plain = |name: &str, start: &str, end: &str| {
@@ -179,8 +154,8 @@ pub(super) fn is_known(path: &str) -> bool {
         },
         Some(_) => false,
         None => {
-            let is_file = names::TABLE.iter().any(|row| row.name == path && row.shape == Shape::File);
-            (is_file && first_format(path).is_some())
+            let row = names::TABLE.iter().find(|row| row.name == path && row.shape == Shape::File);
+            row.is_some_and(|row| matches!(row.backup, Fate::Copied | Fate::Built))
                 || path == LEDGER_HISTORY
                 || is_plain(path, "deposit-data", ".json")
         }
@@ -191,37 +166,22 @@ pub(super) fn is_known(path: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Earlier releases refuse a backup with a file that their format lacks, so a row that joins the backup needs a new format.
+    /// A release refuses a backup with a file that it does not know, so a row that joins the backup needs a new format.
     #[test]
-    fn each_format_has_the_files_that_it_was_released_with() {
-        let since = |format| {
-            let mut names = Vec::from_iter(
-                names::TABLE.iter().map(|row| row.name).filter(|name| first_format(name) == Some(format)),
-            );
-            names.sort_unstable();
-            names.join(" ")
-        };
-        let first = "after-charon builder_registrations_overrides.json chain.json charon-enr-private-key cluster-lock.json exits \
-                     former-fee-recipients.json keys-split last-start.toml named-files peer-addresses.json phalanx.toml \
-                     signing-history.json validator_keys";
-        let third = "lock-ends.json recovery recovery-keys.json shares-begin";
-        assert_eq!(
-            [1, 2, 3, 4, 5].map(since),
-            [first, ".phalanx.next complete-exits", third, "brake-acknowledged.json brake.json", ""]
-        );
+    fn the_format_has_the_files_that_it_was_released_with() {
+        let rows = names::TABLE.iter().filter(|row| matches!(row.backup, Fate::Copied | Fate::Built));
+        let mut names = Vec::from_iter(rows.map(|row| row.name));
+        names.sort_unstable();
+
+        let released = ".phalanx.next after-charon brake-acknowledged.json brake.json builder_registrations_overrides.json \
+                        builders.json chain.json charon-enr-private-key cluster-lock.json complete-exits exit-record.json exits \
+                        former-fee-recipients.json keys-split last-start.toml lock-ends.json named-files peer-addresses.json \
+                        phalanx.toml recovery recovery-keys.json shares-begin signing-history.json validator_keys";
+        assert_eq!((FORMAT, names.join(" ").as_str()), (6, released));
     }
 
     #[test]
-    fn the_note_of_a_dropped_exit_is_saved_and_needs_format_2() {
-        let paths = ["exits/0xab-5.dropped".to_owned()];
-        assert!(is_known(&paths[0]));
-        assert_eq!(format_for(paths.iter()), 2);
-    }
-
-    #[test]
-    fn the_files_of_the_brake_are_saved_and_need_format_4() {
-        for paths in [["brake.json".to_owned()], ["brake-acknowledged.json".to_owned()]] {
-            assert_eq!((is_known(&paths[0]), format_for(paths.iter())), (true, 4));
-        }
+    fn the_note_of_a_dropped_exit_is_saved() {
+        assert!(is_known("exits/0xab-5.dropped"));
     }
 }

@@ -13,7 +13,7 @@ use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
 
-use super::content::{Backup, format_for};
+use super::content::Backup;
 use super::error::Error;
 
 const WRONG_LOCK: &str = "it belongs to a different cluster lock. The bundle's file name ends with the first characters of the matching lock hash";
@@ -193,8 +193,6 @@ impl Backup {
         keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });
         self.files.insert(names::RECOVERY_KEYS.to_owned(), keys.to_json().into());
         self.files.insert(names::RECOVERY_SECRET.to_owned(), secret);
-        // The added files may need a newer backup format.
-        self.manifest.format = format_for(self.files.keys());
     }
 
     /// Checks `bundle`, an encrypted copy of key shares that are newer than this backup, against their cluster lock `new_lock`. Then adds

@@ -348,15 +348,14 @@ async fn a_restore_that_fails_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn complete_exits_are_restored_and_a_backup_without_any_keeps_the_first_format() {
+async fn complete_exits_are_restored() {
     let node = Node::new(None);
-    assert_eq!(node.backup().await.manifest.format, 1);
     let message = eth::VoluntaryExit { epoch: Epoch(5), validator_index: eth::ValidatorIndex(8) };
     let exit = eth::SignedVoluntaryExit { message, signature: eth::SignatureBytes([9; 96]) };
     ExitStore::complete(&node.sources.data).write(&node.keys()[0], exit).expect("written");
     let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");
     let (backup, new) = (sealed.open(&passphrase()).expect("it opens"), node.place.path().join("new"));
-    assert_eq!(backup.manifest.format, 2);
+    assert_eq!(backup.manifest.format, 6);
     restore(&backup, &new).expect("restored");
     assert_eq!(ExitStore::complete(&DataDirectory::at(&new)).load(), [exit]);
 }

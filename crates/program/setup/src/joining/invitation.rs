@@ -37,8 +37,7 @@ const MAX_PLACES: usize = 8;
 
 /// The operator index, 0, that marks an invitation to a running cluster.
 ///
-/// An invitation to a new cluster never has index 0, because operator 0 sends the invitations. Older releases, which only support new
-/// clusters, therefore reject index 0. So they cannot mistake one kind of invitation for the other.
+/// An invitation to a new cluster never has index 0, because operator 0 sends the invitations.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
 /// The random secret in an invitation.

@@ -1,8 +1,8 @@
 //! Reads details about a running node that its `/status.json` does not include, such as ping results and whether its port is reachable. CLI
 //! commands use them.
 //!
-//! After an upgrade, a command talks to a node of an earlier release until that node restarts. Every release reports these details in its
-//! Prometheus metrics, whose names never change. So this file parses the metrics, and no other code needs to know their format.
+//! After an upgrade, a command talks to a 0.8.0 node until that node restarts. That release reports these details only in its
+//! Prometheus metrics. So this file parses the metrics, and no other code needs to know their format.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

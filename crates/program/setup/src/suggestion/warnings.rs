@@ -163,7 +163,7 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
 /// - `paid_instead` has the fee recipients that the running node actually uses, where they differ from `present`.
 /// - `paid` has the recently used fee recipients, and `lock` has the original ones.
 ///
-/// The check does not rely on a suggestion's "gas limit only" label, because the label is unsigned and earlier releases omit it.
+/// The check does not rely on a suggestion's "gas limit only" label, because the label is unsigned and optional.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

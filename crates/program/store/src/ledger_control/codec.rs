@@ -21,9 +21,6 @@ const MAX_REQUEST_BYTES: u64 = 16 << 10;
 /// megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
-/// The prefix of the error that a node returns for a request it cannot parse. It is the same in every release.
-pub(super) const UNREADABLE: &str = "the request cannot be read";
-
 /// The timeout for the node to read a request from its control socket, and for either side to write a request or reply.
 const LINE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -53,8 +50,7 @@ pub(super) enum Query {
 
 /// The reply to [`Query::Read`]: one page of signing histories from the slashing protection database, or an error message.
 ///
-/// A node that still runs an earlier Phalanx release does not know that query, and responds with [`Reply::Refused`]. [`PageReply::Refused`]
-/// has the same JSON encoding, so the client can parse that error as a `PageReply`.
+/// [`PageReply::Refused`] has the same JSON encoding as [`Reply::Refused`], with which the node rejects an unreadable request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {

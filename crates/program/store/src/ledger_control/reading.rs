@@ -41,14 +41,6 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
         let reply = codec::request_page(&socket, request).await;
         let (lock_hash, mut page) = match reply {
             Ok(Some(PageReply::Page { lock_hash, page })) => (lock_hash, page),
-            // The node does not understand the request. So it runs an older release that cannot send pages of the ledger.
-            Ok(Some(PageReply::Refused(reason))) if reason.starts_with(codec::UNREADABLE) => {
-                let why = Explanation::new(
-                    "the node is running an earlier release that cannot export its slashing DB while running",
-                )
-                .help("Restart the node with this release, or stop it while you run this command");
-                return Err(failed(why));
-            }
             Ok(Some(PageReply::Refused(reason))) => {
                 return Err(failed(format!("the node rejected the request: {reason}").into()));
             }

@@ -101,7 +101,7 @@ async fn serve_one(
     let request = match codec::read(&mut stream).await {
         Ok(request) => request,
         Err(error) => {
-            let rejection = Reply::Refused(format!("{}: {error}", codec::UNREADABLE));
+            let rejection = Reply::Refused(format!("the request cannot be read: {error}"));
             let _ = codec::write(&mut stream, &rejection).await;
             return;
         }

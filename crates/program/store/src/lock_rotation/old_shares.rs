@@ -26,9 +26,6 @@ use super::{
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "store::lock_rotation::former";
-
 /// A node's archived keystores from one previous cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldShares {
@@ -95,7 +92,7 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
 /// keystores, so a failure is only logged and does not stop the switch to the new cluster lock.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
-        tracing::warn!(target: LOG_TARGET, topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
+        tracing::warn!(topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
     }
 }
 

@@ -305,7 +305,7 @@ fn a_switch_to_a_lower_threshold_keeps_no_partial_exit_and_every_note_of_a_dropp
     let [signed, dropped, staying] = [0, 1, 2].map(|at| changing.next.validators[at].group_key);
     let message = eth::VoluntaryExit { epoch: Epoch(5), validator_index: eth::ValidatorIndex(8) };
     let pending = ExitStore::partial(&changing.data());
-    // Release 0.3.0 has signed its exits again under any threshold.
+    // A stored next lock may have exits that were signed again under any threshold.
     for store in [&pending, &changing.lock_rotation().exits()] {
         let signature = eth::SignatureBytes([1; 96]);
         store.write(&signed, eth::SignedVoluntaryExit { message, signature }).expect("written");
@@ -345,7 +345,7 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     );
     changing.switch().expect("it goes on");
     assert!(!lock_rotation.directory().exists(), "the proof is not void yet, so the lock is put away again");
-    // The note of release 0.3.0 counts, and the next write takes it over.
+    // A marker that is not migrated yet counts, and the next write takes it over.
     let kept = replacement_proofs::abandoned(&data).next().expect("it is kept").1;
     fs::write(kept.join("void"), "").expect("written");
     assert_eq!(last(), None);

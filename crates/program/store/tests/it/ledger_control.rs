@@ -279,20 +279,6 @@ async fn a_page_has_this_form_on_the_socket() {
     );
 }
 
-#[tokio::test]
-async fn a_node_of_an_earlier_release_is_named_as_the_cause() {
-    let setup = setup();
-    let listener = tokio::net::UnixListener::bind(setup.socket()).expect("a socket");
-    let earlier = async {
-        let (mut stream, _) = listener.accept().await.expect("the command connects");
-        while stream.read_u8().await.expect("a line") != b'\n' {}
-        let reply = b"{\"refused\":\"the request cannot be read: unknown variant `read`\"}\n";
-        stream.write_all(reply).await.expect("sent");
-    };
-    let (refused, ()) = tokio::join!(read(&setup.ledger, Detail::All), earlier);
-    assert!(refused.expect_err("it has no pages").to_string().contains("earlier release"));
-}
-
 /// Run it with `--ignored --nocapture`.
 #[tokio::test]
 #[ignore = "by hand: a measurement"]

@@ -129,7 +129,7 @@ impl<'a> Situation<'a> {
         let mut concerns: Vec<Concern> = verdict
             .problems
             .iter()
-            .chain(verdict.tasks.iter().flatten())
+            .chain(verdict.tasks.iter())
             .filter_map(|finding| concern(finding, &verdict, &sources))
             .collect();
         concerns.extend(long_starts(&verdict, &sources));
@@ -138,7 +138,7 @@ impl<'a> Situation<'a> {
             concerns.extend(losses(facts, blind_until).map(lasting_loss));
         }
         concerns.extend(gloas(&verdict, facts));
-        let approvals = verdict.tasks.iter().flatten().filter(|task| task.key == Subject::Approval);
+        let approvals = verdict.tasks.iter().filter(|task| task.key == Subject::Approval);
         concerns
             .extend(facts.changes.iter().filter(|change| change.waits_for_me).zip(approvals).map(approval));
 
@@ -165,7 +165,7 @@ impl<'a> Situation<'a> {
             peer_names: sources.peer_names,
             margin: Some(verdict.margin.text.clone()),
             blind_until,
-            is_working: verdict.is_working == Some(true),
+            is_working: verdict.is_working,
             diagnosis: Some((sources.facts, verdict)),
         }
     }

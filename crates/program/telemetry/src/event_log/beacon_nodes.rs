@@ -9,9 +9,6 @@ use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Si
 use parking_lot::Mutex;
 use qbft::PeerIndex;
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "telemetry::notices::beacon_nodes";
-
 /// The maximum length of a logged client name, which is untrusted text from the beacon node.
 const CLIENT_CHARACTERS: usize = 32;
 
@@ -19,7 +16,7 @@ const CLIENT_CHARACTERS: usize = 32;
 pub fn log_beacon_node_connected(url: &str, client: Option<&str>, synced: bool) {
     let name = client.and_then(|client| client.trim().split('/').next()).filter(|name| !name.is_empty());
     let client = name.map(|name| String::from_iter(name.chars().take(CLIENT_CHARACTERS)));
-    tracing::info!(target: LOG_TARGET, topic = "beacon", %url, client, synced, "Connected to beacon node");
+    tracing::info!(topic = "beacon", %url, client, synced, "Connected to beacon node");
 }
 
 /// Logs the new condition of one of this node's beacon nodes. `problem` describes its latest failed request and how to fix it. If the
@@ -36,11 +33,10 @@ pub fn log_beacon_node(
     let condition = condition.name();
     if text.is_none() {
         let after = lasted.map(|lasted| duration(lasted.as_secs()));
-        return tracing::info!(target: LOG_TARGET, topic = "beacon", endpoint, condition, after, "Beacon node is {words}");
+        return tracing::info!(topic = "beacon", endpoint, condition, after, "Beacon node is {words}");
     }
     let slots_behind = detail.map(|detail| detail.slots_behind).filter(|slots| *slots > 0);
     tracing::warn!(
-        target: LOG_TARGET,
         topic = "beacon",
         endpoint,
         condition,
@@ -57,15 +53,15 @@ pub fn log_lasting_problem(endpoint: &str, condition: Condition, lasted: Duratio
     let text = beacon_nodes::next_step(condition).map(|step| step.to_string());
     let condition = condition.name();
     let minutes = lasted.as_secs() / 60;
-    tracing::warn!(target: LOG_TARGET, topic = "beacon", endpoint, condition, minutes, text, "Beacon node is still {words}");
+    tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "Beacon node is still {words}");
 }
 
 pub(super) fn log_split(sides: &[Side], status: &Mutex<Observations>, name: impl Fn(PeerIndex) -> String) {
     if sides.is_empty() {
-        return tracing::info!(target: LOG_TARGET, topic = "beacon", "Beacon nodes agree on the chain again");
+        return tracing::info!(topic = "beacon", "Beacon nodes agree on the chain again");
     }
     let text = beacon_nodes::split(&Overview { split: sides.to_vec(), ..latest(status) }, name).join(" ");
-    tracing::error!(target: LOG_TARGET, topic = "beacon", text, "Beacon nodes disagree on the chain");
+    tracing::error!(topic = "beacon", text, "Beacon nodes disagree on the chain");
 }
 
 pub(super) fn log_exposure(
@@ -76,9 +72,9 @@ pub(super) fn log_exposure(
     let text =
         beacon_nodes::exposure(&Overview { exposure: exposure.clone(), ..latest(status) }, name).join(" ");
     if exposure.lacks_second_client || exposure.harm() == Harm::WrongFork {
-        tracing::warn!(target: LOG_TARGET, topic = "beacon", text, "Client diversity is too low");
+        tracing::warn!(topic = "beacon", text, "Client diversity is too low");
     } else {
-        tracing::info!(target: LOG_TARGET, topic = "beacon", text, "Client diversity changed");
+        tracing::info!(topic = "beacon", text, "Client diversity changed");
     }
 }
 

@@ -8,9 +8,6 @@ use eth::{Slot, Spec, ValidatorIndex};
 
 use crate::metrics::delay_ms;
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "telemetry::notices::published";
-
 /// The value of the `topic` field in log lines about published attestations.
 ///
 /// Do not use this topic for warnings. The logger suppresses a repeated warning only until the next INFO line with the same topic. These
@@ -72,7 +69,6 @@ impl PublishedLog {
                 if duty.kind == DutyKind::Proposer =>
             {
                 tracing::info!(
-                    target: LOG_TARGET,
                     topic = "tracker",
                     slot = duty.slot.0,
                     validator = index_of(key).map(|index| index.0),
@@ -110,7 +106,6 @@ impl Attestations {
 
         self.is_logged = true;
         tracing::info!(
-            target: LOG_TARGET,
             topic = TOPIC,
             slot = slot.0,
             count = self.published,

@@ -4,19 +4,15 @@
 use duty::{DoppelgangerEnd, DuplicateStatus, EngineEvent, InstanceId, TrustReason, Watermark};
 use qbft::PeerIndex;
 
-/// This module's target name in log filters and the JSON log.
-const LOG_TARGET: &str = "telemetry::notices::rollback";
-
 pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) {
     let names = |peers: &[PeerIndex]| peers.iter().map(|peer| peer_name(*peer)).collect::<Vec<String>>();
     match event {
         EngineEvent::LedgerTrusted(TrustReason::Peers(peers)) => {
             let peers = names(peers);
-            tracing::info!(target: LOG_TARGET, topic = "witness", ?peers, "Slashing DB confirmed by peers");
+            tracing::info!(topic = "witness", ?peers, "Slashing DB confirmed by peers");
         }
         EngineEvent::LedgerTrusted(reason) => {
             tracing::warn!(
-                target: LOG_TARGET,
                 topic = "witness",
                 ground = ?reason,
                 "Trusting the slashing DB without confirmation: no peer reported this node's latest signatures within two epochs"
@@ -27,7 +23,6 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
             let seen = shown(seen);
             let peers = names(peers);
             tracing::error!(
-                target: LOG_TARGET,
                 topic = "witness",
                 validators,
                 ledger,
@@ -39,7 +34,7 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
         }
         EngineEvent::FalseWatermarks(peer) => {
             let peer = peer_name(*peer);
-            tracing::warn!(target: LOG_TARGET, topic = "witness", peer, "Peer reported future-dated signatures from this node");
+            tracing::warn!(topic = "witness", peer, "Peer reported future-dated signatures from this node");
         }
         EngineEvent::RunsTwice { status, peers, other } => {
             let peers = names(peers);
@@ -51,7 +46,6 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
             let older = since(*older);
             let newer = since(*newer);
             tracing::error!(
-                target: LOG_TARGET,
                 topic = "witness",
                 peer,
                 older,
@@ -62,7 +56,7 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
         }
         EngineEvent::PeerRunsOnce(peer) => {
             let peer = peer_name(*peer);
-            tracing::info!(target: LOG_TARGET, topic = "witness", peer, "Peer's duplicate node has stopped");
+            tracing::info!(topic = "witness", peer, "Peer's duplicate node has stopped");
         }
         _ => {}
     }
@@ -76,14 +70,12 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(
-            target: LOG_TARGET,
             topic = "witness",
             validators,
             seen = shown(seen),
             "Slashing DB caught up from peers after restore"
         ),
         EngineEvent::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
-            target: LOG_TARGET,
             topic = "backup", %epoch, validators = validators.len(),
             help = "this is normal just after a restore. If it persists, check the peer connections. If the cluster has reshared since \
                     the backup, stop this node: see docs/operate/restore.md",
@@ -91,14 +83,12 @@ pub(super) fn log_after_restore(event: &EngineEvent) {
         ),
         EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
-                target: LOG_TARGET,
                 topic = "backup",
                 "Restored key shares are current; signing resumes once the slashing DB is confirmed"
             );
         }
         EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
-                target: LOG_TARGET,
                 topic = "backup",
                 "No attestations from newer key shares were seen; signing resumes once the slashing DB is confirmed"
             );
@@ -110,11 +100,10 @@ pub(super) fn log_after_restore(event: &EngineEvent) {
 fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) {
     match status {
         DuplicateStatus::Single => {
-            tracing::info!(target: LOG_TARGET, topic = "witness", "Duplicate of this node has stopped")
+            tracing::info!(topic = "witness", "Duplicate of this node has stopped")
         }
         DuplicateStatus::Unconfirmed => {
             tracing::warn!(
-                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,
@@ -123,7 +112,6 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
         }
         DuplicateStatus::Older => {
             tracing::error!(
-                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,
@@ -133,7 +121,6 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
         }
         DuplicateStatus::Newer => {
             tracing::error!(
-                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,

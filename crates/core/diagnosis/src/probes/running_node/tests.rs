@@ -56,7 +56,7 @@ fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
         as_in_json(of_beacon_nodes(&nodes).remove(2)),
         Finding::probed("exposure", Level::Poor, "A bug.")
     );
-    assert!(of_beacon_nodes(&json!({})).is_empty(), "an earlier release has no such field");
+    assert!(of_beacon_nodes(&json!({})).is_empty(), "a node that has just started has no such field");
 }
 
 #[test]
@@ -67,7 +67,6 @@ fn a_node_that_can_do_its_duties_is_never_wrong() {
         );
         assert_eq!(findings.iter().map(|finding| finding.level).max(), Some(worst));
     }
-    assert_eq!(of_verdict(json!({ "level": "good" })), [], "an earlier release");
 }
 
 #[test]

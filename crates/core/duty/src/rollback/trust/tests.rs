@@ -48,6 +48,7 @@ impl Starting {
     /// The peer reports what it has seen since then.
     fn receive(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
         self.trust.set_recording_since(PeerIndex(peer), Some(since));
+        self.trust.set_linked_since(PeerIndex(peer), Some(since));
         let seen = highest.map(|highest| (KEY, highest)).into_iter().collect();
         let is_false = self.trust.take_claims(PeerIndex(peer), seen, &Watermarks::new(), present(), START);
         assert!(!is_false, "an honest claim");
@@ -430,6 +431,16 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_responded() {
     node.trust.set_recording_since(PeerIndex(3), Some(LONG_AGO));
     node.trust.set_linked_since(PeerIndex(3), Some(START));
     assert!(node.settle(GRACE).is_some());
+}
+
+#[test]
+fn a_peer_that_does_not_say_since_when_it_was_linked_vouches_for_nothing() {
+    let mut node = Starting::in_time(3, 1);
+    [1, 2].into_iter().for_each(|peer| node.receive(peer, LONG_AGO, None));
+    node.trust.set_linked_since(PeerIndex(2), None);
+
+    assert_eq!(node.settle(GRACE), None);
+    assert_eq!(node.allows(84, (9, 10)), (false, false));
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "If you use a validator
      new backup as soon as the key ceremony is complete.";
 
 pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exit signatures do not carry over to the lower threshold. Anyone who still wants an exit must sign it again after the key \
-     rotation. Nodes on version 0.3.0 or older do carry them over, so their operators must first run `phalanx exit drop --all`.";
+     rotation.";
 
 /// Describes a group of new validators: how many, their fee recipient and their withdrawal address.
 pub(super) fn describe_group(group: &NewValidators) -> String {

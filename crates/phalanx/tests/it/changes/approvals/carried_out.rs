@@ -10,8 +10,9 @@ use crate::run_ends::free_address;
 const OPERATORS: [usize; 3] = [0, 1, 2];
 
 /// The beginnings of the names that a running node writes whether or not anything is approved.
-const WRITTEN_ANYWAY: [&str; 8] = [
+const WRITTEN_ANYWAY: [&str; 9] = [
     names::LAST_START,
+    names::VERSION,
     names::LEDGER,
     names::CHAIN,
     names::PEER_WATERMARKS,

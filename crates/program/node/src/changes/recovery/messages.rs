@@ -8,7 +8,7 @@ use reconfiguration::Evidence;
 use reconfiguration::share_bundle::{Label, ShareBundle};
 use serde::{Deserialize, Serialize};
 
-/// The name and version of the recovery protocol on the wire. Earlier releases use this name, so it must not change.
+/// The name and version of the recovery protocol on the wire.
 pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, response_bytes: 2 << 20 };
@@ -58,8 +58,6 @@ pub(super) struct RecoveryState {
     ///
     /// The list has the responding node's current and earlier locks that lack such a proof. The current lock is also listed while that node
     /// does not know whether a change has removed its operator.
-    ///
-    /// Always empty from peers on Phalanx 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.

@@ -26,10 +26,6 @@ use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{request, share_bundle};
 
-/// This module's log target. It is hard-coded instead of following the module path, because existing log filters and the JSON log depend on
-/// this name.
-const LOG_TARGET: &str = "node::changes::recovery::parcels";
-
 /// The minimum interval between writes of a peer's share bundle (the encrypted copy of its key shares). Without it, a peer could slow down
 /// the disk, which the slashing protection database also uses.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
@@ -111,7 +107,7 @@ impl ShareBundles {
         let owner = lock.position(from)?;
         let result = self.store.lock().put(owner, bundle);
         if let Err(error) = result {
-            tracing::warn!(target: LOG_TARGET, topic = "backup", %error, "Failed to save a peer's encrypted share bundle");
+            tracing::warn!(topic = "backup", %error, "Failed to save a peer's encrypted share bundle");
             return None;
         }
         Some(())
@@ -231,7 +227,6 @@ impl ShareBundles {
             self.request_sealing(recipients)?
         };
         tracing::info!(
-            target: LOG_TARGET,
             topic = "backup",
             backups = recipients.len(),
             "Saving an encrypted copy of the current key shares, so that a node restored from an older backup can recover them"
@@ -296,10 +291,7 @@ impl ShareBundles {
 }
 
 /// Returns a sentence for the operator saying that these peers have not confirmed that they store an encrypted copy of this node's key
-/// shares. Such a peer may be offline, or run Phalanx 0.2.0 or older, which sends no confirmation.
+/// shares.
 fn not_confirmed_by(peers: &[String]) -> String {
-    format!(
-        " Not yet confirmed by {}: a peer must be online and run a release newer than 0.2.0.",
-        peers.join(", ")
-    )
+    format!(" Not yet confirmed by {}: a peer must be online and run Phalanx.", peers.join(", "))
 }

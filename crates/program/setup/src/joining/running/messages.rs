@@ -35,7 +35,7 @@ pub(super) enum Document {
     /// The inviting node's record of who has received partial or complete signatures of voluntary exits. Such signatures stay valid, so
     /// their holders may be able to exit the validators later.
     ///
-    /// Release 0.4.0 ignores requests for this document, so the joining node asks for it only if a [`JoinResponse`] says that it exists.
+    /// The joining node asks for this document only if a [`JoinResponse`] says that it exists.
     ExitRecord,
 }
 

@@ -185,8 +185,8 @@ impl Rendezvous {
         }
     }
 
-    /// Asks `peer` to accept connections from `guest`, a joining node, and returns true if it agrees. Returns false for earlier releases
-    /// and Charon, which do not support this request.
+    /// Asks `peer` to accept connections from `guest`, a joining node, and returns true if it agrees. Returns false for Charon, which does
+    /// not support this request.
     async fn request(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
         matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(response)) if response == ADMITTED)
     }

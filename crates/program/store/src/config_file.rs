@@ -1,0 +1,105 @@
+//! Reads the TOML files whose keys are flag names: `phalanx.toml`, `fleet.toml` and `last-start.toml`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use toml::{Spanned, Value};
+
+use crate::{Error, cluster_files};
+
+/// The maximum size of a config file.
+pub const MAX_BYTES: usize = 1 << 20;
+
+/// The key that lists the only beacon nodes to which the file's `beacon-node-headers` may be sent.
+pub const HEADERS_FOR: &str = "beacon-node-headers-for";
+
+/// One setting of a config file. Does not implement `Debug`, because the value may be a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The key, spelled as a flag name.
+    pub name: String,
+    /// The value, or the items of a list.
+    pub items: Vec<String>,
+}
+
+impl Entry {
+    /// Returns the value as a flag takes it, with commas between the items.
+    pub fn value(&self) -> String {
+        self.items.join(",")
+    }
+}
+
+/// A line that cannot be parsed. The message never quotes the line, which may contain a secret.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}: {why}")]
+pub struct SyntaxError {
+    /// Counted from 1.
+    pub line: usize,
+    why: String,
+}
+
+/// Reads a config file as text.
+///
+/// # Errors
+/// The file cannot be read, is too large, or is not text.
+pub fn read(path: &Path) -> Result<String, Error> {
+    let bytes = cluster_files::read("config file", path, "Check the path", MAX_BYTES)?;
+    match cluster::text::decode(&bytes) {
+        Ok(text) => Ok(text.into_owned()),
+        Err(why) => Err(cluster_files::invalid("config file", path, why.to_string())),
+    }
+}
+
+/// Returns the settings in file order.
+///
+/// # Errors
+/// The text is not TOML, or has a value that no flag can take.
+pub fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
+    let error_at = |offset: usize, why: String| SyntaxError {
+        line: text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1,
+        why,
+    };
+    let table: BTreeMap<Spanned<String>, Value> = toml::from_str(text)
+        .map_err(|error| error_at(error.span().map_or(0, |span| span.start), error.message().to_owned()))?;
+    let mut table = Vec::from_iter(table);
+    table.sort_by_key(|(key, _)| key.span().start);
+
+    let mut entries = Vec::new();
+    for (key, value) in table {
+        let (offset, name) = (key.span().start, flag_name(key.get_ref()));
+        let items: Option<Vec<String>> = match value {
+            Value::Array(items) => items.into_iter().map(scalar).collect(),
+            value => scalar(value).map(|item| vec![item]),
+        };
+        let Some(items) = items else {
+            return Err(error_at(offset, format!("{name} must be a value or a list of values")));
+        };
+        entries.push(Entry { name, items });
+    }
+    Ok(entries)
+}
+
+fn scalar(value: Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text),
+        Value::Integer(number) => Some(number.to_string()),
+        Value::Float(number) => Some(number.to_string()),
+        Value::Boolean(is_set) => Some(is_set.to_string()),
+        _ => None,
+    }
+}
+
+/// Returns the flag name that a key stands for, such as `builder-api` for `Builder_API`.
+pub fn flag_name(key: &str) -> String {
+    key.trim_start_matches("--").to_lowercase().replace('_', "-")
+}
+
+/// Quotes text as a TOML string, which is a JSON string with DEL escaped as well.
+pub fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
+}
+
+/// Whether two paths lead to the same file or directory.
+pub fn is_same(one: &Path, other: &Path) -> bool {
+    one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
