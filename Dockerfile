@@ -1,7 +1,7 @@
 # A node as a container: `docker build -t phalanx .` needs nothing but Docker. compose.yaml starts it.
 
 # A release replaces this stage by the archive of `cargo xtask dist`, so the program has to end up as /phalanx.
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /build
 COPY . .
 # The commit that `phalanx version` shows. The build has no .git to find it in.

@@ -54,7 +54,7 @@ class Behaviour(NamedTuple):
     # Each with the node that has broken it.
     broken_assumptions: frozenset[tuple[str, Node]] = frozenset()
 
-    def then(self, step: Callable[..., Step], *arguments: Term) -> "Behaviour":
+    def then(self, step: Callable[..., Step], *arguments: Term) -> Behaviour:
         w = self.world
         w.broken_rules, w.broken_assumptions = [], set()
         conditions, after = step(w, self.state, *arguments)
@@ -64,7 +64,7 @@ class Behaviour(NamedTuple):
         broken = {(name, arguments[0]) for name in w.broken_assumptions}
         return Behaviour(w, after, self.broken_assumptions | broken)
 
-    def permitting(self, n: Node, m: Message, relevant: list[Message]) -> "Behaviour":
+    def permitting(self, n: Node, m: Message, relevant: list[Message]) -> Behaviour:
         """The step `permit` quantifies only over what the node has on record or has lost, which must be `relevant`."""
         members = self.world.members
         every, members["Message"] = members["Message"], relevant

@@ -72,7 +72,7 @@ class Table:
             return exceptions[arguments[1:]]
         return row(*arguments[1:]) if callable(row) else row
 
-    def put(self, key: tuple[Term, ...], new: Term) -> "Table":
+    def put(self, key: tuple[Term, ...], new: Term) -> Table:
         if len(key) == 1:
             return Table(self.default, self.rows | {key[0]: (cache(new) if callable(new) else new, {})})
         row, exceptions = self.rows.get(key[0]) or (partial(self.default, key[0]), {})

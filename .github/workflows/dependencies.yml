@@ -13,7 +13,7 @@ jobs:
   deny:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-trixie
+    container: rust:1.100-trixie
     steps:
       - uses: actions/checkout@v7
         with:

@@ -19,7 +19,7 @@ jobs:
   lints:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-trixie
+    container: rust:1.100-trixie
     steps:
       - uses: actions/checkout@v7
         with:
@@ -35,8 +35,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      # The executable specification needs Python 3.12 or newer, which Debian 12 lacks.
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       # Tests trace nodes and mount read-only directories. Killed nodes need a reaper.
       options: --init --privileged
     steps:
@@ -45,6 +44,9 @@ jobs:
           persist-credentials: false
       - name: Let git read a checkout that belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       # It keeps the built dependencies, and drops the workspace's own crates.
       - uses: Swatinem/rust-cache@v2
         with:

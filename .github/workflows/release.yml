@@ -73,7 +73,7 @@ jobs:
           persist-credentials: false
       - name: Make the packages on Debian 12, whose C library is the oldest that they run with
         run: |
-          docker run --rm --user "$(id -u):$(id -g)" --volume "$PWD:/build" --workdir /build rust:1.95-bookworm cargo xtask dist
+          docker run --rm --user "$(id -u):$(id -g)" --volume "$PWD:/build" --workdir /build rust:1.100-bookworm cargo xtask dist
           cd target/packages
           sha256sum --check SHA256SUMS
           # Each architecture has its own list of crates, and the release has one list of checksums for all.

@@ -70,7 +70,7 @@ class Witness(http.server.BaseHTTPRequestHandler):
                 answer = upstream.getresponse()
                 self.upstream = upstream
                 return answer
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 upstream.close()
                 if not kept:
                     return None
@@ -86,7 +86,7 @@ class Witness(http.server.BaseHTTPRequestHandler):
             while piece := answer.read1(65536):
                 self.wfile.write(piece)
                 self.wfile.flush()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass
         upstream.close()
 

@@ -45,7 +45,7 @@ class Node:
     latencies: dict[int, int] = field(default_factory=dict)
 
     @staticmethod
-    def of(process: int) -> "Node":
+    def of(process: int) -> Node:
         words = Path(f"/proc/{process}/cmdline").read_text().replace("=", "\0").split("\0")
         return Node(process, words[words.index("--monitoring-address") + 1], "--confine" not in words)
 

@@ -50,7 +50,7 @@ def sample(pid_file: Path, metrics: str, directory: Path) -> None:
         try:
             values = measure(Path("/proc", pid_file.read_text().strip()), metrics, directory)
             print(int(time.time()), *values, sep=",", flush=True)
-        except (OSError, KeyError):
+        except OSError, KeyError:
             # The process is down, or a file has gone meanwhile. The curves get a gap.
             pass
         time.sleep(20)

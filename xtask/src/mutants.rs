@@ -81,7 +81,7 @@ impl Options {
                 ("--part", text) => {
                     let (number, of) = text.split_once('/')?;
                     let (number, of) = (number.parse().ok()?, of.parse().ok()?);
-                    part = Some((number, of)).filter(|_| (1..=of).contains(&number));
+                    part = (1..=of).contains(&number).then_some((number, of));
                     part?;
                 }
                 ("--minutes", text) => seconds = Some(60 * u64::from(text.parse::<NonZeroU32>().ok()?.get())),

@@ -33,8 +33,8 @@ pub mod server;
 pub use client::{Client, ClientConfig};
 pub use error::{EndpointFailure, Error, Problem};
 
-/// Makes ring the process's TLS provider. It may be called again; [`Client::new`] calls it too.
+/// Makes AWS-LC the process's TLS provider. It may be called again; [`Client::new`] calls it too.
 fn install_crypto() {
     // An error only says that a provider is already installed, which is what we want.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }

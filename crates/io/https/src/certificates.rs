@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WantsClientCert, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -72,9 +72,9 @@ pub(crate) fn trusting_none() -> ClientConfig {
 }
 
 fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring speaks the default versions")
+        .expect("AWS-LC speaks the default versions")
 }
 
 /// Finds the TLS error in an error's chain of causes, if there is one.
@@ -148,7 +148,7 @@ impl Roots {
         // A system's store may contain some certificates that cannot be parsed.
         roots.add_parsable_certificates(trusted.iter().cloned());
 
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
         Some(Roots { trusted, webpki })
     }
@@ -235,7 +235,7 @@ pub fn client_verifier(trusted: Vec<CertificateDer<'static>>) -> Result<Arc<dyn 
     for certificate in &trusted {
         roots.add(certificate.clone()).map_err(|error| error.to_string())?;
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let inner = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
     Ok(Arc::new(Clients { trusted, inner: inner.map_err(|error| error.to_string())? }))
 }

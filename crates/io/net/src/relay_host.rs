@@ -1,5 +1,7 @@
 //! A public relay server, through which nodes of any cluster can connect. It is unaware of clusters, and does not read their messages.
 
+#![expect(unreachable_code, reason = "libp2p's derive macro also converts events that cannot occur")]
+
 mod address_limit;
 mod metrics;
 

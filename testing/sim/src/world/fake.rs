@@ -79,7 +79,7 @@ fn mixed(parts: &[&[u8]]) -> [u8; 32] {
     });
     let mut random = Random::new(sum);
     let mut bytes = [0; 32];
-    bytes.chunks_exact_mut(8).for_each(|chunk| chunk.copy_from_slice(&random.number().to_le_bytes()));
+    bytes.as_chunks_mut::<8>().0.fill_with(|| random.number().to_le_bytes());
     bytes
 }
 

@@ -96,7 +96,7 @@ impl World {
                 let header = block_to_verify(&value.content, head)
                     .and_then(|block| self.chain.header(HeaderQuery::Root(block), duty.slot, &beacons));
                 let is_optimistic = header.is_some_and(|(_, header)| header.is_optimistic);
-                let builder = Some(beacon).filter(|_| duty.kind == DutyKind::Proposer);
+                let builder = (duty.kind == DutyKind::Proposer).then_some(beacon);
                 let payload_gwei = builder.and_then(|beacon| beacon.builds.reported_gwei());
                 let build_ms = builder.map_or(0, |beacon| beacon.build_ms);
                 if let Some(payload) = head_payload(&value.content, beacon) {

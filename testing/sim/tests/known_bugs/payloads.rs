@@ -65,8 +65,8 @@ pub(crate) fn preferences_are_signed_anew_after_a_reorganisation() {
     // The proposer stays, and only the block changes on which it depends.
     world.chain.reorganise(Epoch(3), u64::from(world.settings.validators));
     world.run_until_slot(18);
-    for node in 0..4 {
-        let sets = world.nodes[node].sent_partials.iter().filter(|(_, set)| set.duty == preferring);
+    for node in &world.nodes {
+        let sets = node.sent_partials.iter().filter(|(_, set)| set.duty == preferring);
         let signed = sets.flat_map(|(_, set)| set.partials.values().map(|partial| &partial.signed));
         let roots = signed.filter_map(|signed| match signed {
             Signed::ProposerPreferences(preferences) => Some(preferences.dependent_root),

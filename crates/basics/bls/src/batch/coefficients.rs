@@ -28,7 +28,7 @@ impl Coefficients {
             bytes.extend_from_slice(&self.next_bytes());
         }
         bytes.truncate(count * COEFFICIENT_BYTES);
-        for coefficient in bytes.chunks_exact_mut(COEFFICIENT_BYTES) {
+        for coefficient in bytes.as_chunks_mut::<COEFFICIENT_BYTES>().0 {
             // A signature with the coefficient zero would not be checked.
             if coefficient.iter().all(|byte| *byte == 0) {
                 coefficient[0] = 1;

@@ -61,8 +61,10 @@ fn are_in_subgroup(points: &[blst_p1_affine], coefficients: &mut Coefficients) -
     let coefficients = coefficients.take(points.len());
     // Bit i of a point's mask says whether the point is in subset i.
     let masks: Vec<u64> = coefficients
-        .chunks_exact(COEFFICIENT_BYTES)
-        .map(|bytes| u64::from_le_bytes(bytes.try_into().expect("eight bytes")))
+        .as_chunks::<COEFFICIENT_BYTES>()
+        .0
+        .iter()
+        .map(|bytes| u64::from_le_bytes(*bytes))
         .collect();
     (0..u64::BITS).all(|bit| {
         let members = points.iter().zip(&masks).filter(|(_, mask)| (*mask >> bit) & 1 == 1);

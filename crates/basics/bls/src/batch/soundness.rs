@@ -169,8 +169,8 @@ fn errors_cancel_out_only_for_a_known_seed() {
     for _ in 0..20 {
         let known = random.seed();
         let coefficients = Coefficients::new(known).take(2);
-        let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-        let mut numbers = coefficients.chunks_exact(COEFFICIENT_BYTES).map(number);
+        let number = |bytes: &[u8; COEFFICIENT_BYTES]| u64::from_le_bytes(*bytes);
+        let mut numbers = coefficients.as_chunks::<COEFFICIENT_BYTES>().0.iter().map(number);
         let first_coefficient = numbers.next().expect("the first");
         let second_coefficient = numbers.next().expect("the second");
         let error = &signers.signatures[2][1];
@@ -199,8 +199,8 @@ fn coefficients_have_all_their_bits() {
     const COUNT: usize = 4_000;
     let coefficients = Coefficients::new([9; 32]).take(COUNT);
     for bit in 0..COEFFICIENT_BYTES * 8 {
-        let is_set = |coefficient: &&[u8]| (coefficient[bit / 8] & (1 << (bit % 8))) != 0;
-        let times_set = coefficients.chunks_exact(COEFFICIENT_BYTES).filter(is_set).count();
+        let is_set = |coefficient: &&[u8; COEFFICIENT_BYTES]| (coefficient[bit / 8] & (1 << (bit % 8))) != 0;
+        let times_set = coefficients.as_chunks::<COEFFICIENT_BYTES>().0.iter().filter(is_set).count();
         assert!(times_set.abs_diff(COUNT / 2) < 200, "bit {bit} is set in {times_set} of {COUNT}");
     }
 }

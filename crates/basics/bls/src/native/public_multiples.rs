@@ -30,11 +30,11 @@ pub(crate) fn sums<C: Curve>(term_lists: &[Vec<(C::Affine, u128)>]) -> Vec<C::Pr
         let points: Vec<_> = chunk.iter().flatten().map(|(point, _)| *point).collect();
         let multiples = odd_multiples::<C>(&points, WIDTH);
         // There is one table of odd multiples for each point, in the order of `points`.
-        let mut tables = multiples.chunks_exact(1 << (WIDTH - 2));
+        let mut tables = multiples.as_chunks::<{ 1 << (WIDTH - 2) }>().0.iter();
         for terms in chunk {
             let mut prepared = Vec::with_capacity(terms.len());
             for ((_, factor), table) in terms.iter().zip(tables.by_ref()) {
-                prepared.push((table, digits(*factor, WIDTH)));
+                prepared.push((table.as_slice(), digits(*factor, WIDTH)));
             }
             sums.push(add_up::<C>(&prepared));
         }
@@ -71,7 +71,11 @@ impl TwoTermSum {
             // Each factor is split as low + high·z², where z is the curve constant. So each point P needs two tables. The low table has the
             // multiples of P, and the high table has the multiples of z²·P.
             let [low_tables, high_tables] = with_z_squared(odd_multiples::<G1>(&points, WIDTH));
-            let tables = low_tables.chunks_exact(TABLE_LENGTH).zip(high_tables.chunks_exact(TABLE_LENGTH));
+            let tables = low_tables
+                .as_chunks::<TABLE_LENGTH>()
+                .0
+                .iter()
+                .zip(high_tables.as_chunks::<TABLE_LENGTH>().0);
             let [generator_low_table, generator_high_table] = &*GENERATOR;
             for (sum, (low_table, high_table)) in chunk.iter().zip(tables) {
                 let [low, high] = halves(&sum.factor.to_blst()).map(|half| digits(half, WIDTH));

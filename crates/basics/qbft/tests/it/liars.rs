@@ -74,7 +74,7 @@ impl Liar {
         let current = self.inner.round().map_or(1, Round::number);
         let wish = |to| {
             let number = if random.chance(10) { u64::MAX } else { current + random.below(4) };
-            Some((to, Round::new(number)?)).filter(|_| random.chance(50))
+            random.chance(50).then_some((to, Round::new(number)?))
         };
         self.others().filter_map(wish).collect()
     }

@@ -261,12 +261,12 @@ fn put_signature(
     if version < V1_11 {
         return walker.put_fixed(field, signature, k1::SIGNATURE_LENGTH);
     }
-    let signatures = signature.chunks_exact(k1::SIGNATURE_LENGTH);
-    if !signatures.remainder().is_empty() {
+    let (signatures, rest) = signature.as_chunks::<{ k1::SIGNATURE_LENGTH }>();
+    if !rest.is_empty() {
         return Err(Error::Field { field, expected: "a multiple of 65 bytes" });
     }
     let start = walker.mark();
     let count = signatures.len();
-    signatures.for_each(|one| walker.put_bytes(one));
+    signatures.iter().for_each(|one| walker.put_bytes(one));
     walker.merkleize_list(field, start, count, MAX_WALLET_SIGNATURES)
 }

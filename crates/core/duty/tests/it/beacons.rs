@@ -175,8 +175,7 @@ fn a_head_that_one_execution_client_alone_has_verified_is_not_voted_for_however_
     let mut world = World::new(Settings { sync_members: 0, propose_every: 0, ..Settings::default() });
     let duty = attesting(9);
     let alone = leader(duty, 3, 4);
-    for node in 0..4 {
-        let beacon = &mut world.nodes[node].beacon;
+    for (node, beacon) in world.nodes.iter_mut().map(|node| &mut node.beacon).enumerate() {
         if node == alone { beacon.head = 1 } else { beacon.unverified = Some(1) }
     }
     // The leaders before it say nothing, so that it leads when any other head will do.

@@ -17,9 +17,9 @@ fn signatures_are_released_after_a_threshold_of_approvals_and_only_by_those_who_
     assert!(scene.pools.iter().all(|pool| pool.actions(NOW).is_empty()));
     assert_eq!(scene.pools[0].release(id, vec![SIGNATURE], NOW), Err(Rejection::Closed));
     scene.approve(&[2], id);
-    for node in 0..3 {
-        assert_eq!(scene.pools[node].actions(NOW), [Action::Release(id)]);
-        scene.pools[node].release(id, vec![SIGNATURE], NOW).expect("it is due");
+    for pool in &mut scene.pools[..3] {
+        assert_eq!(pool.actions(NOW), [Action::Release(id)]);
+        pool.release(id, vec![SIGNATURE], NOW).expect("it is due");
     }
     assert_eq!(scene.pools[3].actions(NOW), []);
     assert_eq!(scene.pools[0].decline(id, NOW), Err(Rejection::TooLate));

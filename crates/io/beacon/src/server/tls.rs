@@ -8,7 +8,7 @@ use std::{fmt, io};
 use error_help::{Explain, Explanation};
 use parking_lot::Mutex;
 use rustls::ServerConfig;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::NoClientAuth;
@@ -139,9 +139,9 @@ fn config(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
     let chain = read_certificates(CERTIFICATE, &files.certificate)?;
     let key = private_key(&files.key)?;
     let clients = build_client_verifier(files.client_authority.as_deref())?;
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring speaks the default versions")
+        .expect("AWS-LC speaks the default versions")
         .with_client_cert_verifier(clients)
         .with_single_cert(chain, key);
     let mut config = config.map_err(|error| TlsError::Unusable {

@@ -351,7 +351,7 @@ async fn a_request_on_a_closed_connection_is_retried() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("a bound socket")).parse().expect("a URL");
     tokio::spawn(async move {
-        for connection in 0.. {
+        for connection in 0..=u64::MAX {
             let (mut stream, _) = listener.accept().await.expect("a connection");
             let mut request = vec![0; 4096];
             let read = stream.read(&mut request).await.expect("a request");

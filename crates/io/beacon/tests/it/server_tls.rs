@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Router;
 use beacon::server::{ServerConfig, Tls, TlsFiles};
-use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair};
+use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -18,7 +18,7 @@ const VERSION: &str = "/eth/v1/node/version";
 /// An authority that signs certificates.
 pub(crate) struct Authority {
     pub(crate) certificate: Certificate,
-    key: KeyPair,
+    issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {
@@ -26,7 +26,10 @@ impl Authority {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(Vec::new()).expect("no names");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Authority { certificate: params.self_signed(&key).expect("a certificate"), key }
+        Authority {
+            certificate: params.self_signed(&key).expect("a certificate"),
+            issuer: Issuer::new(params, key),
+        }
     }
 
     /// Certificate and key for this host, as PEM.
@@ -38,7 +41,7 @@ impl Authority {
     pub(crate) fn signs_for(&self, name: &str) -> (Certificate, KeyPair) {
         let key = KeyPair::generate().expect("a key");
         let params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
-        (params.signed_by(&key, &self.certificate, &self.key).expect("a certificate"), key)
+        (params.signed_by(&key, &self.issuer).expect("a certificate"), key)
     }
 
     /// A client that trusts this authority, and shows a certificate.

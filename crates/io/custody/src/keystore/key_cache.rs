@@ -82,7 +82,7 @@ impl<'a> KeyCache<'a> {
 
         let by_name: BTreeMap<_, _> = self.keystores.iter().map(|found| (name_of(found), found)).collect();
         let mut entries = Vec::new();
-        for listing in listings.chunks_exact(LISTING_BYTES) {
+        for listing in listings.as_chunks::<LISTING_BYTES>().0 {
             let found = by_name.get(&listing[..NAME_BYTES])?;
             entries.push(self.entry(found, listing[NAME_BYTES] == 1)?);
         }

@@ -179,7 +179,7 @@ fn checksum(is_big_endian: bool, start: (u32, u32), bytes: &[u8]) -> (u32, u32) 
         let bytes = [bytes[0], bytes[1], bytes[2], bytes[3]];
         if is_big_endian { u32::from_be_bytes(bytes) } else { u32::from_le_bytes(bytes) }
     };
-    bytes.chunks_exact(8).fold(start, |(s0, s1), pair| {
+    bytes.as_chunks::<8>().0.iter().fold(start, |(s0, s1), pair| {
         let s0 = s0.wrapping_add(read(&pair[..4])).wrapping_add(s1);
         let s1 = s1.wrapping_add(read(&pair[4..])).wrapping_add(s0);
         (s0, s1)

@@ -1,5 +1,7 @@
 //! The libp2p swarm: its protocols and their limits.
 
+#![expect(unreachable_code, reason = "libp2p's derive macro also converts events that cannot occur")]
+
 use std::num::{NonZeroU8, NonZeroU32};
 use std::time::Duration;
 

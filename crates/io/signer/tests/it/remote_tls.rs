@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use custody::{Error, SignerError};
 use data_encoding::BASE64;
-use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -22,6 +22,7 @@ use crate::remote_server::{Server, response};
 struct Identity {
     certificate: Certificate,
     key: KeyPair,
+    params: CertificateParams,
 }
 
 fn key() -> KeyPair {
@@ -32,7 +33,7 @@ fn authority() -> Identity {
     let key = key();
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    Identity { certificate: params.self_signed(&key).expect("a certificate"), key }
+    Identity { certificate: params.self_signed(&key).expect("a certificate"), key, params }
 }
 
 /// As `openssl req -x509` makes it: signed by itself, and marked as an authority.
@@ -40,7 +41,7 @@ fn of_its_own(name: &str) -> Identity {
     let key = key();
     let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    Identity { certificate: params.self_signed(&key).expect("a certificate"), key }
+    Identity { certificate: params.self_signed(&key).expect("a certificate"), key, params }
 }
 
 impl Identity {
@@ -48,13 +49,14 @@ impl Identity {
         let key = key();
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
         params.not_after = date_time_ymd(last_year, 12, 31);
-        let certificate = params.signed_by(&key, &self.certificate, &self.key).expect("a certificate");
-        Identity { certificate, key }
+        let certificate =
+            params.signed_by(&key, &Issuer::from_params(&self.params, &self.key)).expect("a certificate");
+        Identity { certificate, key, params }
     }
 
     /// A signer that shows this certificate, and lists the share of validator 1.
     async fn serve(&self, clients: Option<&Identity>) -> Server {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder =
             ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
         let builder = builder.expect("the default versions");

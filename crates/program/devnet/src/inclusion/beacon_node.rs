@@ -47,7 +47,7 @@ impl BeaconNode {
     /// # Errors
     /// The beacon node does not respond, or its configuration is incomplete.
     pub async fn connect(url: Url, timeout: Duration) -> Result<BeaconNode, Error> {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let failed = |why: String| Error::BeaconNode { url: url.clone(), why };
         let http = reqwest::Client::builder().no_proxy().timeout(timeout).build();
         let http = http.map_err(|why| failed(why.to_string()))?;

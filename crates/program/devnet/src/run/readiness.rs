@@ -25,7 +25,7 @@ pub async fn wait(
     clock: &Clock,
     until_genesis: bool,
 ) -> Result<(), Error> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build();
     let http = http.expect("a client without certificates of its own");
     let begun_ns = clock.now_ns();

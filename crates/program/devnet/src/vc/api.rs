@@ -52,7 +52,7 @@ pub(super) struct Api {
 impl Api {
     /// Creates a client with a provisional `timeout`. Once the slot duration is known, `with_timeout` changes the timeout to one slot.
     pub(super) fn new(base: Url, timeout: Duration) -> Api {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let http = reqwest::Client::builder()
             .no_proxy()
             .user_agent(concat!("phalanx-devnet/", env!("CARGO_PKG_VERSION")))

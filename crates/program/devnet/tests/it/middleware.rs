@@ -30,7 +30,7 @@ pub(crate) struct Middleware {
 impl Middleware {
     /// Serves until the test ends.
     pub(crate) async fn start(chain: &Chain) -> Middleware {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let middleware = Middleware {
             chain: chain.url(),

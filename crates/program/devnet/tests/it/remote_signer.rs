@@ -20,7 +20,7 @@ use eth::{
 };
 use mockchain::interop_key;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair};
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -191,8 +191,10 @@ fn certificates(name: &str) -> (Certificate, Certificate, KeyPair) {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = params.self_signed(&authority_key).expect("a certificate");
+    let issuer = rcgen::Issuer::new(params, authority_key);
+
     let params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
-    let certificate = params.signed_by(&key, &authority, &authority_key).expect("a certificate");
+    let certificate = params.signed_by(&key, &issuer).expect("a certificate");
     (authority, certificate, key)
 }
 
@@ -202,7 +204,7 @@ async fn both_sides_show_their_certificates() {
     let (clients, own, own_key) = certificates("node");
     let mut roots = RootCertStore::empty();
     roots.add(clients.der().clone()).expect("an authority");
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build();
     let tls = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -290,7 +292,7 @@ async fn a_signer_does_wrong_what_it_is_configured_to() {
 /// Posts a signing request for the first key share, and returns the response's status and body.
 async fn post(lock: &Lock, server: &SigningServer, accept: &str, body: &Value) -> (u16, String) {
     let url = format!("{}api/v1/eth2/sign/{}", server.url(), lock.validators[0].1);
-    let _ = ring::default_provider().install_default();
+    let _ = aws_lc_rs::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().build().expect("a client without options");
     let request = http.post(url).header("accept", accept).json(body);
     let response = request.send().await.expect("an answer");

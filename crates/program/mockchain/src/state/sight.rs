@@ -39,7 +39,7 @@ impl ChainState {
                 && self.seen_ns(node, &block.root).is_none_or(|seen_ns| seen_ns <= now_ns)
         };
         let head = self.tree.head();
-        let preferred = Some(head).filter(|_| node.behaviour.view == View::Current);
+        let preferred = (node.behaviour.view == View::Current).then_some(head);
         preferred.into_iter().chain(self.tree.latest_first()).find(is_seen).unwrap_or(head)
     }
 }

@@ -45,7 +45,7 @@ impl Driver {
     }
 
     pub(crate) async fn of(config: ChainConfig) -> Driver {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let (clock, validators) = (Clock::manual(0), config.validators.len() as u64);
         let chain = Chain::start_by(clock.clone(), config).await.expect("loopback has a free port");
         let http = reqwest::Client::builder().no_proxy().build().expect("a client without options");

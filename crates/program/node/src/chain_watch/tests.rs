@@ -376,7 +376,8 @@ async fn a_main_beacon_node_that_was_away_keeps_its_say_on_the_past_at_the_resta
 async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_named_until_its_update() {
     for is_running in [true, false] {
         let scene = Scene::new(Some(gloas_at(ahead())), Some(gloas_at(ahead())), 2).await;
-        let running = Some(scene.start().await).filter(|_| is_running);
+        let started = scene.start().await;
+        let running = is_running.then_some(started);
         scene.first.report(Some(truth()));
         if let Some(node) = running {
             scene.first.until_polled(&node.shutdown).await;

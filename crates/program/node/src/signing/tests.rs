@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bls::SecretKey;
 use cluster::NewCluster;
-use custody::{Message, Protection, Signer as _, SigningOrder, write_directory};
+use custody::{Message, Protection, SigningOrder, write_directory};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
 use fixtures::cluster;
 use store::cluster_files::Membership;

@@ -34,7 +34,7 @@ pub(crate) async fn peers(
     clock: Clock,
     spec: Arc<Spec>,
 ) {
-    for look in 1.. {
+    for look in 1..=u64::MAX {
         next_tick(POLL_INTERVAL).await;
         let connected = host.connected();
         let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);

@@ -258,7 +258,7 @@ impl Backend for FakeNode {
     /// There is a block in odd slots only.
     async fn payload_attestation_data(&self, slot: Slot) -> Result<Option<PayloadAttestationData>, ApiError> {
         let data = PayloadAttestationData { slot, payload_present: true, ..Default::default() };
-        Ok(Some(data).filter(|_| !slot.0.is_multiple_of(2)))
+        Ok((!slot.0.is_multiple_of(2)).then_some(data))
     }
 
     async fn submit_payload_attestations(

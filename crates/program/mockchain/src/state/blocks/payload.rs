@@ -87,8 +87,8 @@ impl ChainState {
         bid: &SignedExecutionPayloadBid,
         parent: &Block,
     ) -> Result<PayloadPart, Rejection> {
-        let full = Some(parent.execution).filter(|_| parent.has_payload());
-        let empty = Some(parent.execution_parent).filter(|_| parent.promised.is_some());
+        let full = parent.has_payload().then_some(parent.execution);
+        let empty = parent.promised.is_some().then_some(parent.execution_parent);
         let built_on =
             full.into_iter().chain(empty).find(|block| block.hash == bid.message.parent_block_hash);
         let built_on = built_on.ok_or(Rejection::WrongContent("payload's parent"))?;

@@ -177,8 +177,7 @@ impl Subscribed {
             |value: &Value| value.as_str().and_then(|text| text.parse::<u64>().ok()).expect("a number");
         let is_exited_member =
             |each: &Value| each["validator_index"] == "1" && each.get("until_epoch").is_some();
-        if self.starting.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
-        {
+        if self.starting.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
             return StatusCode::SERVICE_UNAVAILABLE;
         }
         self.empty_lists.fetch_add(usize::from(list.is_empty()), Ordering::SeqCst);
