@@ -42,7 +42,7 @@ use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
 use store::last_start::LastStart;
 use store::migrations::Migration;
 
-use self::beacon_nodes::PinnedHeaders;
+use self::beacon_nodes::Pinned;
 pub(crate) use self::last_start::first_beacon_node;
 use self::mistakes::CLIENT_CA_FILE;
 use self::role::Role;
@@ -162,6 +162,8 @@ pub(crate) struct Settings {
     files: Vec<Origin>,
     /// Whether `phalanx.toml` in the working directory belongs to a node in that directory.
     is_inside_node: bool,
+    /// Charon's config file in that directory, which ranks below the node's own.
+    later_file: Option<Origin>,
     /// The defaults that a package or container image supplies, as config keys that start with [`DEFAULT_PREFIX`]. They are stored without
     /// the prefix, and apply only if no other source sets the flag.
     package_defaults: Vec<Setting>,
@@ -177,7 +179,7 @@ pub(crate) struct Settings {
     /// The content of `last-start.toml`.
     last_start: LastStart,
     migration: Migration,
-    pinned_headers: Vec<PinnedHeaders>,
+    pinned: Vec<Pinned>,
     empty_client_ca: Option<Setting>,
     pub(crate) warnings: Vec<String>,
     /// Warnings about lines in the operator's config files that are unknown, invalid or not node settings. The node ignores those lines and
@@ -200,13 +202,14 @@ impl Settings {
             other_words: Vec::new(),
             files: Vec::new(),
             is_inside_node: false,
+            later_file: None,
             package_defaults: Vec::new(),
             fleet_ports: Vec::new(),
             has_keystores_of_up: false,
             is_like_up: false,
             last_start: LastStart::default(),
             migration: Migration::default(),
-            pinned_headers: Vec::new(),
+            pinned: Vec::new(),
             empty_client_ca: None,
             warnings: Vec::new(),
             mistakes: Vec::new(),

@@ -4,7 +4,7 @@
 //! variables and file keep their headers and fallbacks, as they do in Charon.
 
 use clap::Arg;
-use store::config_file::HEADERS_FOR;
+use store::config_file::{PINNED, PINNED_TO};
 use url::Url;
 
 use super::value::{list, parsed};
@@ -16,31 +16,43 @@ const FALLBACKS: &str = "fallback-beacon-node-endpoints";
 const SPARES: &str = "spare-beacon-node-endpoints";
 pub(super) const HEADERS: &str = "beacon-node-headers";
 
-/// Headers that may only go to the beacon nodes that their file lists under [`HEADERS_FOR`].
-pub(super) struct PinnedHeaders {
-    headers: Setting,
+/// The settings that a file can pin to some beacon nodes. The headers come last, because they depend on the others.
+const PINNABLE: [&str; 3] = [FALLBACKS, SPARES, HEADERS];
+
+/// A setting that belongs only with the beacon nodes that its file lists under [`PINNED_TO`].
+pub(super) struct Pinned {
+    setting: Setting,
     beacon_nodes: String,
 }
 
 impl Settings {
-    /// Takes pinned headers out of a file's settings, because the beacon nodes may come from any later source.
-    pub(super) fn hold_pinned_headers(&mut self, source: &mut Vec<Setting>) {
-        let Some(pin) = source.extract_if(.., |setting| setting.name == HEADERS_FOR).last() else { return };
-        let beacon_nodes = pin.value.to_string_lossy().into_owned();
-        for headers in source.extract_if(.., |setting| setting.name == HEADERS) {
-            self.pinned_headers.push(PinnedHeaders { headers, beacon_nodes: beacon_nodes.clone() });
+    /// Takes the pinned settings out of those of a file, because the beacon nodes may come from any later source.
+    pub(super) fn hold_pinned(&mut self, source: &mut Vec<Setting>) {
+        let pin = source.extract_if(.., |setting| setting.name == PINNED_TO).last();
+        let beacon_nodes = pin.map(|pin| pin.value.to_string_lossy().into_owned()).unwrap_or_default();
+
+        for name in PINNABLE {
+            for setting in source.extract_if(.., |setting| setting.name.strip_prefix(PINNED) == Some(name)) {
+                let setting = Setting { name: name.to_owned(), ..setting };
+                self.pinned.push(Pinned { setting, beacon_nodes: beacon_nodes.clone() });
+            }
         }
     }
 
-    pub(super) fn offer_pinned_headers(&mut self) -> anyhow::Result<()> {
-        for PinnedHeaders { headers, beacon_nodes } in std::mem::take(&mut self.pinned_headers) {
+    pub(super) fn offer_pinned(&mut self) -> anyhow::Result<()> {
+        for Pinned { setting, beacon_nodes } in std::mem::take(&mut self.pinned) {
             let allowed = self.urls(&beacon_nodes);
-            let used = [ENDPOINTS, FALLBACKS, SPARES].map(|name| self.urls(&self.joined(name)));
-            if self.is_settled(HEADERS) || used.iter().flatten().all(|url| allowed.contains(url)) {
-                self.offer(vec![headers])?;
+            let is_listed = |name| self.urls(&self.joined(name)).iter().all(|url| allowed.contains(url));
+            let fits = match setting.name.as_str() {
+                HEADERS => [ENDPOINTS, FALLBACKS, SPARES].into_iter().all(is_listed),
+                _ => self.get(HEADERS).is_none() || is_listed(ENDPOINTS),
+            };
+
+            if fits || self.is_settled(&setting.name) {
+                self.offer(vec![setting])?;
             } else {
                 self.warnings.push(format!(
-                    "{headers} is ignored, because {HEADERS_FOR} does not list all of the beacon nodes"
+                    "{PINNED}{setting} is ignored, because {PINNED_TO} does not list all of the beacon nodes"
                 ));
             }
         }

@@ -27,6 +27,9 @@ impl Settings {
         if own.symlink_metadata().is_ok() && !self.has_read(&own) {
             self.read_file(Origin::NodeFile(own))?;
         }
+        if let Some(origin) = self.later_file.take() {
+            self.read_file(origin)?;
+        }
         self.read_fleet(&directory.path)?;
         let repeats = self.read_last_start(&directory.path)?;
         self.offer_last_sources()?;
@@ -60,7 +63,7 @@ impl Settings {
 
         self.offer(self.fleet_ports.clone())?;
         self.offer(self.package_defaults.clone())?;
-        self.offer_pinned_headers()
+        self.offer_pinned()
     }
 
     pub(super) fn has_read(&self, path: &Path) -> bool {

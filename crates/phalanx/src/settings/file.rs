@@ -59,7 +59,12 @@ impl Settings {
         let mut others =
             OF_CHARON.iter().chain(&MISNAMED).filter(|name| Path::new(name).is_file()).peekable();
         if let Some(charons) = others.next_if(|name| OF_CHARON.contains(name)) {
-            self.read_file(Origin::CharonFile(charons.into()))?;
+            let origin = Origin::CharonFile(charons.into());
+            if self.is_inside_node && self.get("data-dir").or(self.get("lock-file")).is_none() {
+                self.later_file = Some(origin);
+            } else {
+                self.read_file(origin)?;
+            }
         }
         let unread = |name| format!("ignoring {name}: move its settings to {}", names::CONFIGURATION);
         self.warnings.extend(others.map(unread));
@@ -110,8 +115,10 @@ impl Settings {
 
         if origin.node_file().is_some() {
             let is_elsewhere = names_another_lock(&path, &entries);
+            // A moved directory keeps its paths, and another node may have taken its place.
+            let is_moved = own_paths(&entries).iter().any(|(flag, _)| *flag == "private-key-file");
             ensure!(
-                !(is_elsewhere && self.starts_node() && self.given("lock-file").is_none()),
+                !(is_elsewhere && !is_moved && self.starts_node() && self.given("lock-file").is_none()),
                 Explanation::new(format!("lock-file in {origin} is not the cluster lock in that directory"))
                     .help("delete the line, or pass the file with --config-file")
             );
@@ -155,7 +162,7 @@ impl Settings {
             }
         }
 
-        self.hold_pinned_headers(&mut settings);
+        self.hold_pinned(&mut settings);
         self.offer(settings)
     }
 

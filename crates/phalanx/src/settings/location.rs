@@ -121,8 +121,10 @@ impl Settings {
 
         if let Some(named) = named.filter(|named| !is_same(named.value.as_ref(), &parent)) {
             // Charon's `data-dir` is only where its key ceremony writes.
+            let is_one_off =
+                lock.origin == Origin::Flag && named.origin != Origin::Flag && !self.starts_node();
             ensure!(
-                named.origin.is_charons() && !has_lock(named.value.as_ref()),
+                named.origin.is_charons() || is_one_off,
                 Explanation::new(format!("{lock} and {named} point to different nodes"))
                     .help("remove one of them")
             );

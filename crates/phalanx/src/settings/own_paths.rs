@@ -12,7 +12,7 @@ use store::names;
 pub(super) enum Named {
     /// The node in the file's own directory.
     Own,
-    /// That node or another copy of it, or another node of the same cluster.
+    /// That node or another copy of it, another node of the same cluster, or a lock that is missing.
     Unclear,
     /// Another node, or none.
     Other,
@@ -24,13 +24,20 @@ pub(super) fn named_node(file: &Path, entries: &[Entry]) -> Named {
         return Named::Other;
     };
 
-    if lock == Path::new(names::LOCK) || !lock.exists() || is_same(lock, &own) {
+    if is_same(lock, &own) || (!lock.exists() && is_from_other_directory(lock, &own)) {
         Named::Own
     } else if file.with_file_name(names::PRIVATE_KEY).exists() {
         Named::Unclear
     } else {
         Named::Other
     }
+}
+
+/// Whether a missing lock is the node's own, as seen from another working directory. Any other may be on a disk that is not mounted.
+fn is_from_other_directory(lock: &Path, own: &Path) -> bool {
+    let is_tail =
+        || std::path::absolute(own).is_ok_and(|own| own.ends_with(lock.strip_prefix(".").unwrap_or(lock)));
+    lock.is_relative() && (lock.ends_with(Path::new(".charon").join(names::LOCK)) || is_tail())
 }
 
 fn lock_in(entries: &[Entry]) -> Option<&Path> {

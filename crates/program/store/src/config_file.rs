@@ -10,8 +10,11 @@ use crate::{Error, cluster_files};
 /// The maximum size of a config file.
 pub const MAX_BYTES: usize = 1 << 20;
 
-/// The key that lists the only beacon nodes to which the file's `beacon-node-headers` may be sent.
-pub const HEADERS_FOR: &str = "beacon-node-headers-for";
+/// The prefix of a file's headers, fallbacks or spares that belong only with the beacon nodes under [`PINNED_TO`].
+pub const PINNED: &str = "pinned-";
+
+/// The key that lists the beacon nodes of a file's [`PINNED`] settings.
+pub const PINNED_TO: &str = "pinned-to";
 
 /// One setting of a config file. Does not implement `Debug`, because the value may be a secret.
 #[derive(Clone, PartialEq, Eq)]

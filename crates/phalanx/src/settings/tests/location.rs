@@ -21,9 +21,10 @@ fn no_command_mixes_the_named_directory_with_another_nodes_lock() {
 }
 
 #[test]
-fn the_paths_in_a_nodes_file_follow_a_move_but_do_not_choose_between_two_copies() {
+fn the_paths_in_a_nodes_file_do_not_choose_between_two_copies() {
     let (original, _) = directory(&[(names::PRIVATE_KEY, "")]);
-    let text = of_up(&original.path().display().to_string(), "");
+    let key = format!("private-key-file = \"{}\"\n", original.path().join(names::PRIVATE_KEY).display());
+    let text = of_up(&original.path().display().to_string(), &key);
     let (copy, data_dir) = directory(&[(names::CONFIGURATION, &text), (names::PRIVATE_KEY, "")]);
     let named = config_file(&copy);
     let assert_uses = |node: &TempDir, words: &[&str]| {
@@ -42,11 +43,13 @@ fn the_paths_in_a_nodes_file_follow_a_move_but_do_not_choose_between_two_copies(
 
     fs::write(original.path().join(names::LOCK), "another lock").expect("written");
     assert_uses(&original, &[&named]);
-    assert!(resolved("run", &[&data_dir]).1.contains("is not the cluster lock in that directory"));
-    assert!(warns(&resolved("status", &[&data_dir]).0, "ignoring lock-file in"));
+    assert_uses(&copy, &[&data_dir]);
+    assert!(warns(&resolved("run", &[&data_dir]).0, "ignoring lock-file in"));
 
+    // Its disk may not be mounted.
     drop(original);
-    assert_uses(&copy, &[&named]);
+    assert!(resolved("run", &[&named]).1.contains("its lock-file points to another"));
+    assert_uses(&copy, &[&data_dir, &named]);
 }
 
 #[test]

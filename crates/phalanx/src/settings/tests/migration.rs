@@ -157,6 +157,31 @@ fn migrated_headers_stay_with_their_beacon_nodes_also_if_edited_named_or_read_on
 }
 
 #[test]
+fn a_migrated_fallback_gets_no_headers_that_are_meant_for_other_beacon_nodes() {
+    let node = Node::of_0_8();
+    node.up(&[A]);
+    assert!(!node.own_text().lines().any(|line| line.starts_with(HEADERS)), "0.8.0 would send them anywhere");
+
+    assert_eq!(node.up(&[B]).text(FALLBACKS), Some("http://f"));
+    for words in [&[B, "--beacon-node-headers=key=new"][..], &[]] {
+        assert!(node.is_outdated(&node.up(words), FALLBACKS), "{words:?}");
+    }
+}
+
+#[test]
+fn an_edit_during_the_start_is_kept_and_migrated_at_the_next() {
+    let node = Node::of_0_8();
+    let starting = node.resolve("up", &[A]);
+    node.edit("graffiti", "nickname = \"late\"\ngraffiti");
+
+    starting.save();
+    assert!(node.own_text().contains("late") && !node.file(names::VERSION).exists());
+
+    assert_eq!(node.up(&[A]).text("nickname"), Some("late"));
+    assert!(node.file(names::VERSION).exists());
+}
+
+#[test]
 fn a_marked_line_below_a_saved_value_does_not_rise_above_it() {
     let node = Node::of_0_8();
     fs::write(node.file(names::LAST_START), format!("{OF_0_8}no-validator-api = \"false\"\n"))

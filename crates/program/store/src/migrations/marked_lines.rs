@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::start::{COUNTS, DEPENDENTS, ENDPOINTS, FALLBACKS, HEADERS, SPARES, Start, pin};
+use super::start::{COUNTS, DEPENDENTS, ENDPOINTS, FALLBACKS, HEADERS, SPARES, Start, key_of, pin};
 use crate::config_file::{self, Entry};
 use crate::last_start::line;
 
@@ -53,7 +53,7 @@ impl Line<'_> {
 /// A config file from a directory that has not been migrated.
 pub(super) struct MarkedFile {
     pub(super) path: PathBuf,
-    text: String,
+    pub(super) text: String,
     pub(super) entries: Vec<Entry>,
     /// The settings that are taken out until all other sources are known.
     pub(super) held: BTreeSet<String>,
@@ -114,7 +114,8 @@ impl MarkedFile {
 
         let mut released = self.entries.clone();
         released.retain(|entry| self.held.contains(&entry.name) && !self.dropped.contains(&entry.name));
-        if released.iter().any(|entry| entry.name == HEADERS) {
+        released.iter_mut().for_each(|entry| entry.name = key_of(&entry.name));
+        if released.iter().any(|entry| entry.name.starts_with(config_file::PINNED)) {
             let now = pin(start);
             self.pin = Some(Entry { items: former_beacon_nodes.unwrap_or(now.items), ..now });
         }
@@ -126,12 +127,20 @@ impl MarkedFile {
     pub(super) fn converted(&self) -> String {
         let mut text = String::new();
         for original in self.text.split_inclusive('\n') {
-            match Line::parse(original) {
-                Some(line) if self.dropped.contains(&line.entry.name) => {
-                    text += &format!("# {}\n", line.assignment)
-                }
-                Some(line) => text += &format!("{}\n", line.assignment),
-                None => text += original,
+            let marked = Line::parse(original);
+            let plain = marked.as_ref().map_or(original.to_owned(), |line| format!("{}\n", line.assignment));
+            let Some((key, value)) = plain.split_once('=') else {
+                text += &plain;
+                continue;
+            };
+
+            let name = config_file::flag_name(key.trim().trim_matches(['"', '\'']));
+            if marked.is_some() && self.dropped.contains(&name) {
+                text += &format!("# {plain}");
+            } else if self.held.contains(&name) && key_of(&name) != name {
+                text += &format!("{} ={value}", key_of(&name));
+            } else {
+                text += &plain;
             }
         }
 

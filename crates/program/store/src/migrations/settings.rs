@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf, absolute};
 
 use super::kept_flags::{self, KeptFlags};
 use super::marked_lines::MarkedFile;
-use super::start::{ENDPOINTS, FALLBACKS, HEADERS, MACHINE, SIGNERS, SPARES, Start, pin};
+use super::start::{ENDPOINTS, FALLBACKS, HEADERS, MACHINE, SIGNERS, SPARES, Start, key_of, pin};
 use super::{escape_del, is_current, record_version, why_not_writable};
-use crate::config_file::{self, Entry, HEADERS_FOR, is_same};
+use crate::config_file::{self, Entry, PINNED, PINNED_TO, is_same};
 use crate::last_start::{LastStart, line, write_private};
 use crate::{Error, names};
 
@@ -37,7 +37,7 @@ impl Migration {
     pub fn keep_flags(&mut self, last: &LastStart, directory: &Path, start: &Start) -> &BTreeSet<String> {
         self.kept = kept_flags::in_effect(last, directory, start);
         for entry in self.files.iter().flat_map(|file| &file.entries) {
-            self.kept.remove(&entry.name);
+            self.kept.remove(entry.name.strip_prefix(PINNED).unwrap_or(&entry.name));
         }
         &self.kept
     }
@@ -113,8 +113,11 @@ impl Migration {
 
         let mut text = own.map_or_else(|| original.clone(), MarkedFile::converted);
         let moved = self.append(path, &mut text, flags)?;
-        if text == original {
+        if text == own.map_or(original.as_str(), |own| &own.text) {
             return Ok(moved);
+        }
+        if own.is_some_and(|own| own.text != escape_del(&original)) {
+            return Err("it has changed since the node read it".to_owned());
         }
         if let Some(why) =
             why_not_writable(path).or((text.len() > config_file::MAX_BYTES).then_some("it is too large"))
@@ -142,7 +145,7 @@ impl Migration {
 
         let mut flags = flags.clone();
         flags.retain(|name, _| !(has_other_beacon_nodes && name.contains("beacon-node")));
-        flags.retain(|name, _| present.iter().all(|entry| entry.name != *name));
+        flags.retain(|name, _| present.iter().all(|entry| entry.name != *name && entry.name != key_of(name)));
         if flags.is_empty() {
             return Ok(BTreeSet::new());
         }
@@ -156,10 +159,15 @@ impl Migration {
         for (name, value) in &flags {
             let whole =
                 absolute(path.with_file_name(value)).ok().filter(|_| is_named && kept_flags::is_path(name));
-            text.push_str(&line(name, &whole.map_or(value.clone(), |whole| whole.display().to_string())));
+            text.push_str(&line(
+                &key_of(name),
+                &whole.map_or(value.clone(), |whole| whole.display().to_string()),
+            ));
         }
-        if flags.contains_key(HEADERS) && present.iter().all(|entry| entry.name != HEADERS_FOR) {
-            text.push_str(&line(HEADERS_FOR, &pin(&self.start).value()));
+        if flags.keys().any(|name| key_of(name) != *name)
+            && present.iter().all(|entry| entry.name != PINNED_TO)
+        {
+            text.push_str(&line(PINNED_TO, &pin(&self.start).value()));
         }
         Ok(flags.into_keys().collect())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config_file::{Entry, HEADERS_FOR};
+use crate::config_file::{Entry, PINNED, PINNED_TO};
 
 pub(super) const ENDPOINTS: &str = "beacon-node-endpoints";
 pub(super) const FALLBACKS: &str = "fallback-beacon-node-endpoints";
@@ -61,9 +61,15 @@ impl Start {
     }
 }
 
-/// Returns the setting that limits the headers to the beacon nodes of this start.
+/// Returns the key under which a migrated setting is written. These keys keep a new API key from an old fallback, and an old key from a new
+/// beacon node. 0.8.0 ignores them, so it sends nothing before it has refused the directory.
+pub(super) fn key_of(name: &str) -> String {
+    if [HEADERS, FALLBACKS, SPARES].contains(&name) { format!("{PINNED}{name}") } else { name.to_owned() }
+}
+
+/// Returns the setting that lists the beacon nodes of this start.
 pub(super) fn pin(start: &Start) -> Entry {
     let lists = [ENDPOINTS, FALLBACKS, SPARES].map(|name| start.value(name));
     let items = lists.into_iter().filter(|list| !list.is_empty()).map(str::to_owned).collect();
-    Entry { name: HEADERS_FOR.to_owned(), items }
+    Entry { name: PINNED_TO.to_owned(), items }
 }
