@@ -118,7 +118,7 @@ fn csv(
 fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     let mut lines = vec![format!("Earnings from {first} to {last} (UTC), in ETH")];
     if report.days.is_empty() {
-        lines.push("No data for this period. The history starts when a validator becomes active and is kept for a year.".to_owned());
+        lines.push("No data for this period. The history starts when a validator becomes active.".to_owned());
         lines.extend(fees(report));
         lines.extend(missing_parts(report));
         append_sections(&mut lines, [bids_from_stake(report), promises(report)]);

@@ -21,9 +21,9 @@ pub struct Summary {
     pub week: Period,
     /// The totals for the last 30 days, including today.
     pub month: Period,
-    /// The totals for the entire retained history.
+    /// The totals for all of `days`.
     pub all: Period,
-    /// One entry per day since the history began, oldest first.
+    /// One entry per day of the last year, oldest first.
     pub days: Vec<Day>,
     /// The last 64 epochs, the oldest first.
     pub epochs: Vec<EpochEarnings>,

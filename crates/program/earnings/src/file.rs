@@ -29,7 +29,7 @@ use super::journal::Signatures;
 /// The schema version, stored in `PRAGMA user_version`.
 pub(super) const VERSION: i64 = 1;
 
-/// The number of days of earnings history to keep, in addition to today.
+/// For how many days before today single losses and block timelines are kept. Totals, proposals and fees never expire.
 pub(super) const KEPT_DAYS: u32 = 366;
 
 /// The number of epochs for which the earnings database keeps attestation inclusion counts. They must cover a day on every network, so this
@@ -38,12 +38,10 @@ pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
 
 /// The names of the database tables that are pruned, each with its row limit.
 ///
-/// On a chain with many validators, such as mainnet, the limits hold a year of history even with many missed duties. On a chain with few
+/// On a chain with many validators, such as mainnet, the limits hold a year of details even with many missed duties. On a chain with few
 /// validators, the cluster proposes more often, and may reach the limits sooner.
-const KEPT_ROWS: [(&str, i64); 6] = [
+const KEPT_ROWS: [(&str, i64); 4] = [
     ("losses", 600_000),
-    ("proposals", 50_000),
-    ("fees", 50_000),
     ("block_steps", 10_000),
     ("attestations", ASSESSED_EPOCHS.cast_signed()),
     ("inclusion", INCLUSION_EPOCHS.cast_signed()),
@@ -360,7 +358,7 @@ impl HistoryFile {
             return Ok(());
         }
         if !file.prepare_cached("SELECT 1 FROM days WHERE day >= ?")?.exists([day.0])? {
-            self.forget_before(file, day.back(KEPT_DAYS))?;
+            self.forget_details_before(file, day.back(KEPT_DAYS))?;
         }
         let mut added = Vec::new();
         let mut sum = Totals::default();
@@ -452,13 +450,9 @@ impl HistoryFile {
         Ok(())
     }
 
-    fn forget_before(&self, file: &Connection, day: Date) -> rusqlite::Result<()> {
+    fn forget_details_before(&self, file: &Connection, day: Date) -> rusqlite::Result<()> {
         let epoch = signed(self.calendar.epochs_of(day, day).start);
-        file.execute("UPDATE chain SET first_epoch = max(first_epoch, ?)", [epoch])?;
-        for table in ["days", "signatures"] {
-            file.execute(&format!("DELETE FROM {table} WHERE day < ?"), [day.0])?;
-        }
-        for table in ["open_epochs", "epochs", "proposals", "losses", "fees", "block_steps"] {
+        for table in ["open_epochs", "losses", "block_steps"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch < ?"), [epoch])?;
         }
         for (table, rows) in KEPT_ROWS {

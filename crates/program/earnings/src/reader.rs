@@ -23,7 +23,7 @@ use super::income::Block;
 const SHOWN_EPOCHS: u64 = 64;
 const SHOWN_ROWS: i64 = 50;
 
-/// The maximum number of epochs to scan. It covers a year even on a very fast test chain, whose epochs last only two seconds.
+/// The maximum number of epochs to scan. That is two centuries on mainnet, and a year on a test chain with epochs of two seconds.
 const MOST_EPOCHS: u64 = 16_000_000;
 
 /// An open connection for querying the earnings history.
@@ -83,7 +83,7 @@ impl Reader {
         })
     }
 
-    /// Builds the summary that a running node shows in its dashboard and uses for alerts.
+    /// Builds the summary that a running node shows in its dashboard and uses for alerts. It covers the last year, so its cost is bounded.
     pub fn summary(&self) -> Result<Summary, FileError> {
         let today = self.today;
         let calendar = self.calendar;
@@ -91,9 +91,12 @@ impl Reader {
         let last = |count: u32| {
             Period::of(&days[days.partition_point(|day| day.time < today.back(count - 1).time())..])
         };
-        let known = "SELECT (SELECT min(epoch) FROM epochs), (SELECT max(epoch) + 1 FROM epochs)";
-        let (first, end) =
-            self.file.query_row(known, [], |row| Ok((optional(row, 0)?, optional(row, 1)?)))?;
+        let year = self.last_year();
+        let known =
+            "SELECT (SELECT min(epoch) FROM epochs WHERE epoch >= ?), (SELECT max(epoch) + 1 FROM epochs)";
+        let (first, end) = self
+            .file
+            .query_row(known, [signed(year.start)], |row| Ok((optional(row, 0)?, optional(row, 1)?)))?;
         Ok(Summary {
             since: first.map(|epoch| calendar.time_of_epoch(epoch)),
             until: end.map(|epoch| calendar.time_of_epoch(epoch)),
@@ -106,8 +109,8 @@ impl Reader {
             last_day: self.last_day()?,
             earning: self.earning()?,
             validators: self.validators(today.back(29), today)?,
-            proposals: self.proposals(&self.due, SHOWN_ROWS)?,
-            losses: self.losses(&self.due, SHOWN_ROWS)?,
+            proposals: self.proposals(&year, SHOWN_ROWS)?,
+            losses: self.losses(&year, SHOWN_ROWS)?,
             operators: self.operators(today.back(29), today)?,
             days,
         })
@@ -246,7 +249,7 @@ impl Reader {
     /// A block counts as missed if the earnings database says that the chain lacks it. If the database does not cover that slot yet, this
     /// node's own record of the proposal decides.
     pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
-        let booked = self.blocks(&self.due, i64::MAX)?;
+        let booked = self.blocks(&self.last_year(), i64::MAX)?;
         let is_missed: BTreeMap<u64, bool> =
             booked.iter().map(|it| (it.forecast.slot, it.forecast.is_missed)).collect();
 
@@ -424,6 +427,11 @@ impl Reader {
         let slot =
             number(row, 0)?.saturating_mul(self.calendar.slots_per_epoch).saturating_add_signed(row.get(1)?);
         Ok((slot, self.calendar.time_of_slot(slot)))
+    }
+
+    fn last_year(&self) -> Range<u64> {
+        let first = self.today.back(KEPT_DAYS);
+        self.due_of(&(self.calendar.epochs_of(first, first).start..self.due.end))
     }
 
     fn due_of(&self, epochs: &Range<u64>) -> Range<u64> {

@@ -378,15 +378,17 @@ fn damage_is_distinguished_from_a_full_disk_and_from_a_newer_release() {
 }
 
 #[test]
-fn a_day_is_forgotten_after_a_year_and_is_no_gap_then() {
+fn totals_outlast_the_year_after_which_single_losses_expire() {
     let place = tempfile::tempdir().expect("a directory");
     let file = history(&place, "abcd", &Signatures::default());
     for day in [0, 1, 367] {
         file.store(&accounts(day * 225 + 1, &[ABSENT], &Seen::default())).expect("stored");
     }
     let report = report(&file, 367 * 225 + 2);
-    assert_eq!((report.days.len(), &*report.days[0].date), (367, "2026-01-02"));
-    assert_eq!((report.total.totals.earned_gwei, report.losses.len(), report.gaps[0].epoch), (-800, 2, 225));
+    assert_eq!((report.days.len(), &*report.days[0].date), (368, "2026-01-01"));
+    assert_eq!((report.days[0].period.known_epochs, report.days[0].period.totals.earned_gwei), (1, -400));
+    assert_eq!((report.total.totals.earned_gwei, report.validators[0].totals.earned_gwei), (-1_200, -1_200));
+    assert_eq!(report.losses.len(), 2);
 }
 
 /// Every epoch has the most losses that are kept, each with three of ten operators missing. Every tenth has a block and a missed one.
