@@ -176,7 +176,7 @@ pub(crate) enum Command {
     Validators(Validators),
     /// Show rewards, missed duties and operator participation
     ///
-    /// Reads the history that this node keeps for a year. The node does not need to be running. Dates are in UTC.
+    /// Reads this node's history. The node does not need to be running. Dates are in UTC.
     Report(Report),
     /// Exit validators manually (normally use `phalanx suggest exit`)
     #[command(subcommand, arg_required_else_help = true)]
@@ -372,7 +372,7 @@ pub(crate) struct Run {
     /// Minimum builder bid after the Gloas fork, in Gwei. Also applies to blocks chosen by other nodes
     #[arg(long, env = "PHALANX_BUILDER_MIN_BID", value_name = "GWEI", default_value = "0")]
     pub(crate) builder_min_bid: Gwei,
-    /// Block graffiti, up to 32 bytes; or one per validator, comma-separated
+    /// Block graffiti, up to 32 bytes; or one per validator, comma-separated, as PUBKEY=TEXT or in lock order
     #[arg(long, env = "PHALANX_GRAFFITI")]
     pub(crate) graffiti: Option<String>,
 

@@ -61,7 +61,7 @@ pub(crate) enum Suggest {
         /// Withdrawal address for the new validators [default: the cluster's, if it has only one]
         #[arg(long, visible_alias = "withdrawal-addresses", value_name = "ADDRESS", value_parser = address)]
         withdrawal_address: Option<Address>,
-        /// Fee recipient for the new validators [default: the cluster's, if it has only one]
+        /// Fee recipient for the new validators [default: the one of the validators with that withdrawal address]
         #[arg(long, visible_alias = "fee-recipient-addresses", value_name = "ADDRESS", value_parser = address)]
         fee_recipient_address: Option<Address>,
         #[command(flatten)]

@@ -95,7 +95,7 @@ pub struct Config {
     pub own_builders: Vec<cluster::builders::Builder>,
     /// The minimum builder bid in Gwei, from Gloas onwards.
     pub builder_min_bid: u64,
-    /// The block graffiti: either one value for all validators, or a comma-separated list with one per validator in lock order.
+    /// The block graffiti, in one of the forms that `graffiti.rs` reads.
     pub graffiti: Option<String>,
     /// The keymanager API of the validator client or remote signer. The node uploads to this API any of the node's keystores that are
     /// missing there. Before the cluster switches to new key shares, the node also uploads the new keystores.

@@ -1,52 +1,91 @@
-//! Parses the graffiti setting, which is either one value for all validators or one per validator.
+//! Parses the graffiti setting: one text for all validators, a list in lock order, or texts by public key.
 
 use std::collections::BTreeMap;
 
 use cluster::text::shown;
 use cluster::{GroupKey, Lock};
-use eth::Graffiti;
+use eth::{Graffiti, PublicKeyBytes};
 
 use crate::Error;
 
+/// The entries of the setting.
+#[derive(Default)]
+struct Entries {
+    by_key: BTreeMap<GroupKey, Graffiti>,
+    in_order: Vec<Graffiti>,
+}
+
 /// Returns each validator's graffiti. The default is the program's name and version.
 ///
-/// `text` may be a comma-separated list:
-///
-/// - With one entry per validator, the entries are assigned in lock order.
-/// - With fewer entries, and more than 32 bytes in total, the first validators get one entry each and the rest get the default.
-/// - Otherwise, every validator gets the whole text.
+/// A list may hold the labels of different customers, so a validator never gets more than its own entry, even if the list is outdated.
 pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<GroupKey, Graffiti>, Error> {
-    let keys = lock.validators.iter().map(|validator| validator.group_key);
-    let default = format!("phalanx/{}", env!("CARGO_PKG_VERSION"));
-    let text = text.unwrap_or(&default);
-    let count = parts(text).count();
-    let validators = lock.validators.len();
-    // A cluster that has added validators has more of them than the list has parts, and its node must still start.
-    let is_list = count > 1 && (count == validators || (count < validators && bytes(text).is_err()));
-    if count > 1 && validators > 1 && count != validators {
-        let so = if is_list {
-            "the remaining validators use the default"
-        } else {
-            "the whole text is used as every validator's graffiti"
-        };
-        tracing::warn!(topic = "app", "--graffiti has {count} entries for {validators} validators, so {so}");
+    let keys: Vec<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
+    let Entries { mut by_key, mut in_order } = text.map(parse).transpose()?.unwrap_or_default();
+
+    // With a single validator there is no list, and a comma is part of the text.
+    if let (Some(text), [_], true) = (text, keys.as_slice(), by_key.is_empty() && in_order.len() > 1) {
+        in_order = vec![bytes(text)?];
     }
-    let (own, rest) = if is_list { (count, default.as_str()) } else { (0, text) };
-    let texts = parts(text).take(own).chain(std::iter::repeat(rest));
-    keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
+
+    let mut default = bytes(concat!("phalanx/", env!("CARGO_PKG_VERSION")))?;
+    if let [only] = in_order[..] {
+        default = only;
+    } else if !in_order.is_empty() {
+        if in_order.len() != keys.len() {
+            tracing::warn!(
+                topic = "app",
+                entries = in_order.len(),
+                validators = keys.len(),
+                help = r"write PUBKEY=TEXT for each validator, or \, for a comma within one text",
+                "--graffiti doesn't have one entry per validator, so only the first validators get one"
+            );
+        }
+        by_key.extend(keys.iter().copied().zip(in_order));
+    }
+
+    let graffiti: BTreeMap<_, _> =
+        keys.into_iter().map(|key| (key, by_key.remove(&key).unwrap_or(default))).collect();
+    if let Some(first) = by_key.keys().next() {
+        tracing::warn!(topic = "app", %first, count = by_key.len(), "--graffiti names validators that are not in this cluster");
+    }
+    Ok(graffiti)
 }
 
-/// Checks that each comma-separated part of the `--graffiti` value fits into a block's 32-byte graffiti field.
-///
-/// Depending on the number of validators, `text` is later used either as one graffiti for all of them, or as a list with one part per
-/// validator. A part that is too long is an error either way.
+/// Checks the setting as far as that is possible without a lock.
 pub(crate) fn check(text: &str) -> Result<(), Error> {
-    parts(text).try_for_each(|part| bytes(part).map(drop))
+    parse(text).map(drop)
 }
 
-/// Splits a graffiti list at commas, and trims the whitespace around each part.
-fn parts(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim)
+fn parse(text: &str) -> Result<Entries, Error> {
+    let mut entries = Entries::default();
+
+    // No setting can contain a NUL byte, so it can stand in for an escaped comma.
+    for entry in text.replace(r"\,", "\0").split(',') {
+        let entry = if text.contains(',') { entry.trim() } else { entry }.replace('\0', ",");
+        let keyed = entry
+            .split_once('=')
+            .and_then(|(key, text)| Some((key.trim().parse::<PublicKeyBytes>().ok()?, text)));
+
+        match keyed {
+            None => entries.in_order.push(bytes(&entry)?),
+            Some((key, text)) => {
+                if entries.by_key.insert(GroupKey(key), bytes(text.trim())?).is_some() {
+                    return Err(invalid(format!("validator {key} is listed twice")));
+                }
+            }
+        }
+    }
+
+    if !entries.by_key.is_empty() && entries.in_order.len() > 1 {
+        return Err(invalid(
+            "only one entry may lack a public key: it applies to all other validators".to_owned(),
+        ));
+    }
+    Ok(entries)
+}
+
+fn invalid(why: String) -> Error {
+    Error::Setting { flag: "--graffiti", why: why.into() }
 }
 
 /// Pads the text to 32 bytes.
@@ -55,7 +94,7 @@ fn bytes(text: &str) -> Result<Graffiti, Error> {
     let Some(place) = bytes.get_mut(..text.len()) else {
         let why =
             format!("\"{}\" is {} bytes long, but graffiti is limited to 32 bytes", shown(text), text.len());
-        return Err(Error::Setting { flag: "--graffiti", why: why.into() });
+        return Err(invalid(why));
     };
     place.copy_from_slice(text.as_bytes());
     Ok(Graffiti(bytes))
@@ -101,12 +140,33 @@ mod tests {
         assert_eq!(texts(Some("one"), &lock), ["one", "one"]);
         assert_eq!(texts(Some("first,second"), &lock), ["first", "second"]);
         assert_eq!(texts(Some("one, two"), &lock), ["one", "two"]);
-        assert_eq!(texts(Some("a,b,c"), &lock), ["a,b,c", "a,b,c"]);
+        assert_eq!(texts(Some("a,b,c"), &lock), ["a", "b"]);
+        assert_eq!(texts(Some(r"Hello\, world"), &lock), ["Hello, world", "Hello, world"]);
+        assert_eq!(texts(Some("Hello, world"), &self::lock(1)), ["Hello, world"]);
+        assert_eq!(texts(Some("acme,bolt"), &self::lock(3))[..2], ["acme", "bolt"]);
         let (long, three) = ("l".repeat(30), self::lock(3));
         let given = texts(Some(&format!("{long},short")), &three);
         assert!(given[..2] == [long.as_str(), "short"] && given[2].starts_with("phalanx/"), "{given:?}");
         assert!(texts(None, &lock)[0].starts_with("phalanx/"));
         assert!(of_validators(Some(&"x".repeat(33)), &lock).is_err());
         assert!(of_validators(Some(&"é".repeat(17)), &lock).is_err(), "bytes count, not letters");
+    }
+
+    #[test]
+    fn a_text_given_by_public_key_follows_its_validator() {
+        let lock = lock(3);
+        let [first, last] = [0, 2].map(|position| lock.validators[position].group_key.0);
+        let foreign = PublicKeyBytes([7; 48]);
+
+        let given = texts(Some(&format!("{last}=cork, {first} = a=b,{foreign}=gone")), &lock);
+        assert!(given[0] == "a=b" && given[1].starts_with("phalanx/") && given[2] == "cork", "{given:?}");
+        assert_eq!(texts(Some(&format!("pool,{last}=cork")), &lock), ["pool", "pool", "cork"]);
+        assert_eq!(texts(Some("1+1=2"), &lock), ["1+1=2"; 3]);
+
+        for wrong in
+            [format!("{last}=a,{last}=b"), format!("a,b,{last}=c"), format!("{last}={}", "x".repeat(33))]
+        {
+            assert!(check(&wrong).is_err(), "{wrong}");
+        }
     }
 }

@@ -247,27 +247,32 @@ fn more_validators(
         let withdrawal = pending_changes.lock.definition.addresses_of(position)?.withdrawal.address()?;
         Some((withdrawal, fees.holding().get(&validator.group_key)?.fee_recipient))
     };
-    let mut pairs: BTreeSet<_> = pending_changes.lock.validators.iter().enumerate().map(pair).collect();
-    let only = if pairs.len() == 1 { pairs.pop_first().flatten() } else { None };
-    let only = only.context(
-        "the cluster's validators use different addresses, so set --withdrawal-address and --fee-recipient-address for the new ones",
+    let pairs: Vec<_> = pending_changes.lock.validators.iter().enumerate().map(pair).collect();
+
+    let withdrawal = withdrawal.or_else(|| the_only(pairs.iter().map(|pair| Some(pair.as_ref()?.0)))?).context(
+        "the cluster's validators use different withdrawal addresses, so set --withdrawal-address for the new ones",
     )?;
-    // Stake of another owner should not pay its fees to the present one by default.
-    ensure!(
-        withdrawal.is_none_or(|address| address == only.0),
-        "a different withdrawal address also requires --fee-recipient-address. The cluster's current fee recipient is {}",
-        shown_address(only.1)
-    );
+    if let Some(fee_recipient) = fee_recipient {
+        return Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]));
+    }
+
+    // Stake of one owner should not pay its fees to another by default.
+    let of_owner: Vec<Address> =
+        pairs.iter().flatten().filter(|pair| pair.0 == withdrawal).map(|pair| pair.1).collect();
+    ensure!(!of_owner.is_empty(), "a different withdrawal address also requires --fee-recipient-address");
+    let fee_recipient = the_only(of_owner).context(
+        "the validators with this withdrawal address use different fee recipients, so set --fee-recipient-address for the new ones",
+    )?;
+
     // New Lido validators must not inherit a fee recipient that Lido penalises.
-    if fee_recipient.is_none()
-        && let Some(vaults) = lido::vaults(pending_changes.lock.definition.fork_version)
-        && only.0 == vaults.withdrawal
-        && only.1 != vaults.rewards
+    if let Some(vaults) = lido::vaults(pending_changes.lock.definition.fork_version)
+        && withdrawal == vaults.withdrawal
+        && fee_recipient != vaults.rewards
     {
         bail!(
             Explanation::new(format!(
                 "the cluster's fee recipient {} is wrong for Lido validators",
-                shown_address(only.1)
+                shown_address(fee_recipient)
             ))
             .help(format!(
                 "add --fee-recipient-address {}, Lido's execution layer rewards vault",
@@ -275,8 +280,13 @@ fn more_validators(
             ))
         );
     }
-    let fee_recipient = fee_recipient.unwrap_or(only.1);
-    Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal: only.0 }]))
+    Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]))
+}
+
+/// Returns the value if all items are the same.
+fn the_only<T: Ord>(items: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut distinct = BTreeSet::from_iter(items);
+    distinct.pop_first().filter(|_| distinct.is_empty())
 }
 
 /// Builds the cluster change that removes the operators in `leaving`. Resharing needs a threshold of the old key shares, so if fewer
