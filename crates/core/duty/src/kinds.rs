@@ -140,6 +140,7 @@ pub(crate) trait Steps: Sync {
 /// A proposed consensus value, with the context needed to validate it.
 pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
+    pub(crate) hash: qbft::Hash,
     /// This node's working state for the duty's consensus. Validation reads from it, for example, this node's own data for the duty, and
     /// whether a local beacon node has verified the block that `content` builds on or attests to.
     pub(crate) agreement: &'a Agreement,

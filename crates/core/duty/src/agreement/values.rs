@@ -227,6 +227,11 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
 
+    /// Returns the nodes that have proposed the value or voted for it.
+    pub(crate) fn supporters(&self, hash: &Hash) -> impl Iterator<Item = PeerIndex> {
+        self.entries.get(hash).into_iter().flat_map(|entry| entry.supporters.iter().copied())
+    }
+
     /// Whether a quorum of nodes has proposed the value or voted for it. Such a value may have been prepared, in which case QBFT requires
     /// later leaders to propose it again.
     pub(crate) fn is_backed_by_quorum(&self, hash: &Hash) -> bool {

@@ -229,8 +229,14 @@ impl Engine {
         let is_late = agreement.is_late(&value.hash, self.now);
         let is_vouched_for = agreement.values.is_vouched_for(&value.hash);
         let is_target_tolerated = self.tolerates_target(duty, value);
-        let proposed =
-            Proposed { content: &value.content, agreement, is_late, is_vouched_for, is_target_tolerated };
+        let proposed = Proposed {
+            content: &value.content,
+            hash: value.hash,
+            agreement,
+            is_late,
+            is_vouched_for,
+            is_target_tolerated,
+        };
         steps(duty.kind).validate(self.view(), duty.slot, &proposed)
     }
 

@@ -84,6 +84,7 @@ impl Steps for Proposer {
             // With f = 0 the leader's own vote already vouches for its block.
             is_seconded: proposed.is_vouched_for && qbft::faults(view.config.peers) > 0,
             is_first_round: proposed.agreement.is_first_round(view.now),
+            needs_every_vote: needs_every_vote(view, proposed),
         };
         validation::proposer(*key, proposal, &view)
     }
@@ -192,4 +193,17 @@ pub(crate) fn submitted(view: View<'_>, block: &SignedProposal) -> Result<Submit
     };
     let signed = Signed::Block(proposal);
     Ok(Submitted { duty, key: proposer.key, signed, signature: block.signature(), selection: None })
+}
+
+/// Whether the nodes that are online are just a quorum. A leader that withholds its status to bring this about still counts as online.
+fn needs_every_vote(view: View<'_>, proposed: &Proposed<'_>) -> bool {
+    if view.config.rules.protocol != crate::Protocol::Fast {
+        return false;
+    }
+
+    let heard = view.presence.speaking(view.now).chain(view.presence.old(view.now));
+    let online: std::collections::BTreeSet<_> =
+        heard.chain(proposed.agreement.values.supporters(&proposed.hash)).chain([view.config.me]).collect();
+
+    online.len() < view.config.peers && online.len() <= qbft::quorum(view.config.peers)
 }

@@ -78,6 +78,8 @@ pub(crate) struct ProposerView<'a> {
     /// This early, there is still time to reject a low builder bid and try another leader. Later, further rejections risk missing the
     /// proposal.
     pub(crate) is_first_round: bool,
+    /// Whether so many nodes are offline that one refusal blocks the quorum.
+    pub(crate) needs_every_vote: bool,
 }
 
 /// Whether this node's own beacon node has built a block for the slot, may still build one, or has run out of time.
@@ -185,8 +187,9 @@ fn both(first: Validity, second: Validity) -> Validity {
 /// could use one to keep the fees.
 ///
 /// A rejection is cheap, because this node can then propose its better block. The rule ends with round 1's timer, so that it costs no block.
+/// It is off while every vote is needed: the node with the best bid would then hold up each round until its own.
 fn proven_payment(view: &ProposerView<'_>) -> Validity {
-    if view.fork < Fork::Gloas || !view.takes_builders || !view.is_first_round {
+    if view.fork < Fork::Gloas || !view.takes_builders || !view.is_first_round || view.needs_every_vote {
         return Validity::Accept;
     }
 

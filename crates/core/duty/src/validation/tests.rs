@@ -362,6 +362,7 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         is_late: false,
         is_seconded: false,
         is_first_round: false,
+        needs_every_vote: false,
         has_own_block_failed: false,
     }
 }

@@ -78,6 +78,42 @@ fn a_cluster_without_builders_takes_the_leaders_payload_as_early_whatever_the_ot
     assert_eq!(run(Builds::Bid(ETH)), run(OWN_PAYLOAD));
 }
 
+#[test]
+fn a_leader_that_withholds_its_status_is_still_held_to_the_bids() {
+    let mut world = running(with_builders(4), 0);
+    let silent = leader(proposing(SLOT), 1, 4);
+    world.run_until(world.at(SLOT, -1));
+    for node in (0..4).filter(|node| *node != silent) {
+        let beacon = &mut world.nodes[node].beacon;
+        (beacon.builds, beacon.build_ms) = (Builds::Bid(ETH), 300);
+        world.inject(node, duty::Input::Disconnected(qbft::PeerIndex(silent as _)));
+    }
+    world.run_until_slot(SLOT + 1);
+
+    let block = world.nodes.iter().flat_map(|node| &node.blocks).find(|block| block.slot() == Slot(SLOT));
+    assert_eq!(block.expect("a block").proposal().bid_gwei(), Some(ETH));
+}
+
+#[test]
+fn with_a_node_dead_the_best_bid_does_not_wait_for_a_slow_beacon_node() {
+    for best in 1..=3 {
+        for slow in (2..=3).filter(|slow| *slow != best) {
+            let mut world = running(Settings { delay_ms: (100, 100), ..with_builders(4) }, 0);
+            let node_of = |round| leader(proposing(SLOT), round, 4);
+            for round in 1..=3 {
+                let beacon = &mut world.nodes[node_of(round)].beacon;
+                beacon.builds = Builds::Bid(if round == best { 3 * ETH } else { 2 * ETH });
+                beacon.build_ms = if round == slow { 3_500 } else { 1_000 };
+            }
+            world.crash(node_of(4));
+            world.run_until_slot(SLOT + 1);
+
+            let ms = completed_ms(&world, node_of(1), proposing(SLOT));
+            assert!(ms < ATTESTATIONS_DUE_MS, "best bid in round {best}, slow in round {slow}: {ms} ms");
+        }
+    }
+}
+
 /// Each world is paired with one in which all nodes hold the same bid, where the rule refuses nothing.
 fn assert_no_block_is_lost(nodes: usize, cases: impl Iterator<Item = (Vec<Builds>, Vec<u64>)>) {
     for (builds, dead) in cases {

@@ -10,7 +10,8 @@ use axum::http::header::{HOST, USER_AGENT};
 use axum::http::uri::Authority;
 
 /// Public DNS serves no name with these endings.
-const LOCAL_SUFFIXES: [&str; 5] = [".localhost", ".local", ".internal", ".home.arpa", ".dappnode"];
+const LOCAL_SUFFIXES: [&str; 6] =
+    [".localhost", ".localdomain", ".local", ".internal", ".home.arpa", ".dappnode"];
 
 /// Which requests must name a local host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
