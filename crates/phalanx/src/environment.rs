@@ -8,7 +8,13 @@ use crate::errors::wrong_usage;
 
 /// Creates a tokio runtime with one worker thread per CPU.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
-    Runtime::new().context("cannot start the async runtime")
+    // The default of ten seconds would end and restart the blocking threads in every slot.
+    let keep_alive = std::time::Duration::from_secs(60);
+    tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .thread_keep_alive(keep_alive)
+        .build()
+        .context("cannot start the async runtime")
 }
 
 /// Initialises logging from the log flags.

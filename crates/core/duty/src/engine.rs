@@ -20,6 +20,7 @@ mod hasten;
 mod holdings;
 mod leaving;
 mod notes;
+mod pace;
 mod payloads;
 mod proofs;
 mod publish;
@@ -165,6 +166,7 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
+    pace: pace::Pace,
     /// For each duty kind, how many times to double the base round timeout when the next consensus instance starts.
     ///
     /// Within an instance, the timeout doubles when rounds keep timing out. If every instance started from the base timeout again, each
@@ -253,8 +255,9 @@ impl Engine {
             brake: Brake::new(config.peers),
             are_shares_contradicted: false,
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
-            presence: Presence::new(config.peers),
+            presence: Presence::new(config.peers, window.slot_ns()),
             announced: statuses::Announced::default(),
+            pace: pace::Pace::default(),
             doublings: BTreeMap::new(),
             window,
             config,

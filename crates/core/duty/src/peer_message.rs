@@ -10,6 +10,9 @@ use qbft::{Hash, PeerIndex, Round, Time};
 use crate::beacon_nodes::BeaconReport;
 use crate::{Duty, DutyKind, EvidenceReport, Value};
 
+/// The interval between statuses at the quick pace (`engine/pace.rs`).
+pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
+
 /// A message between two nodes that is neither a consensus vote nor a partial signature.
 #[derive(Clone, Debug)]
 pub enum PeerMessage {
@@ -119,12 +122,20 @@ pub struct PeerStatus {
     /// The `sent_at` of the last status that the sender got from the receiver, plus the time for which the sender has held that status. The
     /// receiver subtracts this from the time of arrival to get the round-trip time.
     pub echo: Option<Time>,
+    /// The next status follows within this time. `None` from 0.8.0, which sends one every second and expects the same.
+    pub next_in_ms: Option<u16>,
 }
 
 impl PeerStatus {
     /// The maximum length of the `failed` list in a peer's status message. That list holds the duties for which the sender's beacon nodes
     /// returned no usable data.
     pub const MOST_FAILED: usize = 8;
+
+    /// Returns the time until the next status, if the sender pauses for longer than at the quick pace.
+    pub fn pause(&self) -> Option<std::time::Duration> {
+        let ms = self.next_in_ms.filter(|ms| i64::from(*ms) > STATUS_INTERVAL_MS)?;
+        Some(std::time::Duration::from_millis(ms.into()))
+    }
 }
 
 /// The head block that a node has signed, or intends to sign, in its sync committee messages. Nodes exchange these so that they all sign

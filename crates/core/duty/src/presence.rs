@@ -1,4 +1,4 @@
-//! Tracks peers through the status messages that Phalanx nodes exchange every second: which peers are ready to take part in consensus, and
+//! Tracks peers through the status messages that Phalanx nodes exchange: which peers are ready to take part in consensus, and
 //! their round-trip times.
 //!
 //! A peer that sends them supports the *fast protocol*, Phalanx's extension of Charon's protocol. An *old* peer speaks only Charon's
@@ -8,13 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use qbft::{PeerIndex, Time};
 
+use crate::peer_message::STATUS_INTERVAL_MS;
 use crate::{Duty, PeerStatus};
 
-/// The interval between the heartbeats (`PeerStatus` messages) that a node sends to each peer.
-pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
-
-/// A peer counts as absent once it has sent no heartbeat (`PeerStatus`) for this long. Heartbeats are sent every second, so one can be lost
-/// without effect.
+/// A peer at the quick pace counts as absent after this long without a status. A pause that it has announced extends the time.
 const SILENCE_MS: i64 = 2_500;
 
 /// The network round-trip time assumed for a peer until it has been measured. The timeout for a consensus round is three round trips plus
@@ -40,6 +37,8 @@ pub(crate) struct Presence {
     peers: BTreeMap<PeerIndex, Peer>,
     /// How many peers make a quorum together with this node.
     needed: usize,
+    /// A peer cannot stay present for longer by announcing a longer pause.
+    longest_pause_ms: i64,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +46,7 @@ struct Peer {
     connected_at: Option<Time>,
     /// The peer's latest status message on the current connection, and when it arrived.
     status: Option<(Time, PeerStatus)>,
+    status_expires_at: Option<Time>,
     /// Whether the peer supported Phalanx's own protocol, rather than only Charon's, before it last disconnected.
     was_fast: bool,
     /// Whether the peer has ever sent a status.
@@ -59,7 +59,7 @@ struct Peer {
 impl Peer {
     /// The peer's status, unless the peer has been silent for too long.
     fn status(&self, now: Time) -> Option<&PeerStatus> {
-        self.status.as_ref().filter(|(at, _)| now < at.plus_ms(SILENCE_MS)).map(|(_, status)| status)
+        self.status.as_ref().filter(|_| Some(now) < self.status_expires_at).map(|(_, status)| status)
     }
 
     /// Whether the peer certainly speaks only Charon's protocol: it has sent no status, despite being connected long enough to send two.
@@ -92,8 +92,12 @@ impl Peer {
 }
 
 impl Presence {
-    pub(crate) fn new(nodes: usize) -> Presence {
-        Presence { peers: BTreeMap::new(), needed: qbft::quorum(nodes).saturating_sub(1) }
+    pub(crate) fn new(nodes: usize, slot_ns: i64) -> Presence {
+        Presence {
+            peers: BTreeMap::new(),
+            needed: qbft::quorum(nodes).saturating_sub(1),
+            longest_pause_ms: (slot_ns / 2_000_000).max(STATUS_INTERVAL_MS),
+        }
     }
 
     pub(crate) fn connect(&mut self, peer: PeerIndex, now: Time) {
@@ -127,6 +131,9 @@ impl Presence {
                 && known.failed == status.failed
         };
         let is_new = !peer.status(now).is_some_and(is_same);
+        let pause_ms =
+            status.next_in_ms.map_or(0, i64::from).clamp(STATUS_INTERVAL_MS, self.longest_pause_ms);
+        peer.status_expires_at = Some(now.plus_ms(SILENCE_MS + pause_ms - STATUS_INTERVAL_MS));
         peer.status = Some((now, status));
         (peer.has_sent_status, peer.active_without_status_at) = (true, None);
         is_new
@@ -134,7 +141,7 @@ impl Presence {
 
     /// Records that a vote or a signature has arrived from the peer, in order to detect a peer that has switched from Phalanx to Charon.
     ///
-    /// Phalanx sends a status message every second, and Charon sends none. So a peer that still votes after its last status has expired is
+    /// Phalanx keeps sending status messages, and Charon sends none. So a peer that still votes after its last status has expired is
     /// treated as Charon, until it sends another status.
     ///
     /// This matters if a last status from the old Phalanx process arrives after Charon has connected. Charon would otherwise pass for a
@@ -163,8 +170,19 @@ impl Presence {
         self.speaking(now).count() >= self.needed && self.old(now).next().is_none()
     }
 
-    /// Returns the peers whose periodic status message has arrived within the last `SILENCE_MS`. These peers are online and support
-    /// Phalanx's own protocol.
+    /// Returns when the first peer's status will expire. `None` unless all `others` vote in `slot`, accept a slow pace, and have been
+    /// measured.
+    pub(crate) fn are_all_settled_until(&self, others: usize, slot: eth::Slot) -> Option<Time> {
+        let settled_until = |peer: &Peer| {
+            let (_, status) = peer.status.as_ref()?;
+            let is_voting = status.votes_from.is_some_and(|first| first <= slot);
+            let is_settled = is_voting && status.next_in_ms.is_some() && peer.round_trips_ns.len() == SAMPLES;
+            peer.status_expires_at.filter(|_| is_settled)
+        };
+        self.peers.values().map(settled_until).min().flatten().filter(|_| self.peers.len() == others)
+    }
+
+    /// Returns the peers whose status has not expired. These peers are online and support Phalanx's own protocol.
     pub(crate) fn speaking(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some())
     }
@@ -202,7 +220,7 @@ impl Presence {
     }
 
     /// Returns the peers that certainly speak only Charon's protocol. They have been connected for at least `SILENCE_MS` without sending
-    /// the status message that Phalanx nodes send every second.
+    /// a status message.
     pub(crate) fn surely_old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_proven_old(now))
     }
@@ -272,8 +290,7 @@ impl Presence {
         round_timeout_ns(self.farthest_ns(now))
     }
 
-    /// Returns the highest round-trip time among the peers that have sent a heartbeat (`PeerStatus`) within the last `SILENCE_MS`. Zero if
-    /// no peer has.
+    /// Returns the highest round-trip time among the peers whose status has not expired, or zero.
     fn farthest_ns(&self, now: Time) -> i64 {
         self.round_trips_ns(now).max().unwrap_or(0)
     }
@@ -314,6 +331,7 @@ mod tests {
             needs_full_blocks: false,
             has_slow_lines: false,
             is_leaving: false,
+            next_in_ms: None,
             sent_at: Time(0),
             echo: None,
         }
@@ -321,7 +339,7 @@ mod tests {
 
     /// Three connected peers, of which the first so many have sent a status.
     fn with_statuses(peers: u8) -> Presence {
-        let mut presence = Presence::new(4);
+        let mut presence = Presence::new(4, 12_000_000_000);
         (1..4).for_each(|peer| presence.connect(PeerIndex(peer), at(0)));
         (1..=peers).for_each(|peer| _ = presence.note_status(PeerIndex(peer), ready(), at(0)));
         presence
@@ -351,6 +369,18 @@ mod tests {
             assert!(presence.note_status(PEER, status.clone(), at(1)), "{status:?} is news");
             assert!(!presence.is_present(PEER, DUTY, at(1)), "{status:?}");
             assert!(!presence.note_status(PEER, status, at(2)), "it is known");
+        }
+    }
+
+    #[test]
+    fn an_announced_pause_delays_absence_by_at_most_half_a_slot() {
+        for (next_in_ms, absent_at) in [(0, 2_500), (1_000, 2_500), (4_000, 5_500), (u16::MAX, 7_500)] {
+            let mut presence = with_statuses(3);
+            presence.note_status(PEER, PeerStatus { next_in_ms: Some(next_in_ms), ..ready() }, at(0));
+            assert_eq!(
+                [absent_at - 1, absent_at].map(|ms| presence.is_present(PEER, DUTY, at(ms))),
+                [true, false]
+            );
         }
     }
 

@@ -339,8 +339,11 @@ impl RollbackCheck {
             return false;
         }
         let is_urgent = self.trust.clearance() == Clearance::Nothing;
-        let delay_ns = if is_urgent { window.slot_ns() / 12 } else { window.slot_ns() / 2 };
-        self.query_at = Time(now.0.saturating_add(delay_ns.max(1)));
+        self.query_at = if is_urgent {
+            Time(now.0.saturating_add((window.slot_ns() / 12).max(1)))
+        } else {
+            window.next_beat(now)
+        };
         true
     }
 

@@ -40,6 +40,12 @@ impl Window {
         after(now, -now.0.rem_euclid(self.slot_ns().max(1)))
     }
 
+    /// Returns the next of the two moments in a slot at which all nodes send their routine messages. No duty is due at 5/12 or 11/12.
+    pub(crate) fn next_beat(&self, now: Time) -> Time {
+        let half_ns = (self.slot_ns() / 2).max(1);
+        after(now, half_ns - now.0.saturating_sub(self.slot_ns() / 12 * 5).rem_euclid(half_ns))
+    }
+
     pub(crate) fn slot_ns(&self) -> i64 {
         self.spec.slot_duration_ns()
     }
@@ -147,7 +153,7 @@ impl Window {
 }
 
 /// Returns `time` plus `duration_ns`, saturating on overflow.
-fn after(time: Time, duration_ns: i64) -> Time {
+pub(crate) fn after(time: Time, duration_ns: i64) -> Time {
     Time(time.0.saturating_add(duration_ns))
 }
 

@@ -42,8 +42,11 @@ pub(crate) enum Encoding {
 }
 
 /// The libp2p protocols that send many messages over one long-lived stream, in [`Encoding::Fast`]. Charon does not support them.
-const SHARED: [(Class, &str); 2] =
-    [(Class::Consensus, "/phalanx/consensus/2.0.0"), (Class::Partials, "/phalanx/partials/2.0.0")];
+const SHARED: [(Class, &str); 3] = [
+    (Class::Consensus, "/phalanx/consensus/2.0.0"),
+    (Class::Partials, "/phalanx/partials/2.0.0"),
+    (Class::Watermarks, "/phalanx/witness/2.0.0"),
+];
 
 impl Class {
     /// Every kind of message that the nodes of a running cluster exchange.
@@ -85,8 +88,7 @@ impl Class {
         StreamProtocol::new(self.id())
     }
 
-    /// Returns the libp2p protocol that sends many messages of this kind on one long-lived stream. Only consensus messages and partial
-    /// signatures have one.
+    /// Returns the libp2p protocol that sends many messages of this kind on one long-lived stream.
     pub(crate) fn shared_protocol(self) -> Option<StreamProtocol> {
         SHARED.into_iter().find(|(class, _)| *class == self).map(|(_, id)| StreamProtocol::new(id))
     }

@@ -65,6 +65,7 @@ struct Shared {
     connected: watch::Receiver<ConnectedPeers>,
     other_shares: watch::Receiver<OtherShares>,
     carrier: Carrier,
+    traffic: crate::streams::Traffic,
     local_info: LocalPeerInfo,
     refresh_peer_info: Arc<Notify>,
     metrics: Metrics,
@@ -99,7 +100,9 @@ impl Host {
         let software =
             Software { version: &config.about.version, purpose: Purpose::Cluster(config.key_shares) };
         let mesh = mesh::start(&config.host, software, protocols, &metrics, (&tasks, &shutdown)).await?;
-        let Mesh { peer_map, control, inbound, connected, dial_requests, other_shares, carrier, .. } = mesh;
+        let Mesh {
+            peer_map, control, inbound, connected, dial_requests, other_shares, carrier, traffic, ..
+        } = mesh;
 
         let (event_queues, event_reader) = EventQueues::new(&peer_map, config.host.limits.inbox_messages);
         let (events, node) = mpsc::channel(EVENTS);
@@ -149,6 +152,7 @@ impl Host {
             connected,
             other_shares,
             carrier,
+            traffic,
             local_info,
             refresh_peer_info,
             metrics,
@@ -173,6 +177,9 @@ impl Host {
     /// Queues a message, and retries it until `expires`. Charon's protocol has no equivalent of a `PeerMessage`, so recipients that use
     /// Charon's protocol instead of Phalanx's own are skipped.
     pub fn send_message(&self, to: To, message: &PeerMessage, expires: Instant) {
+        if let PeerMessage::Status(status) = message {
+            self.0.traffic.set_pausing(status.pause().is_some());
+        }
         self.send(Class::Consensus, self.recipients(to), Content::Message(message.clone()), expires);
     }
 
@@ -210,7 +217,8 @@ impl Host {
         query: &WatermarkQuery,
     ) -> Result<WatermarkReply, WatermarkQueryError> {
         let client = self.0.watermark_clients.get(&peer).ok_or(WatermarkQueryError::Failed)?;
-        let query = self.0.shutdown.run_until_cancelled(client.query(query));
+        let session = self.0.connected.borrow().get(&peer).copied();
+        let query = self.0.shutdown.run_until_cancelled(client.query(query, session));
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 

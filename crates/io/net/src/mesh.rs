@@ -9,6 +9,7 @@ mod identifying;
 mod links;
 mod members;
 mod old_name;
+mod pinging;
 mod pings;
 mod recovery_links;
 mod relaying;
@@ -58,6 +59,7 @@ pub(crate) struct Mesh {
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
+    pub(crate) traffic: streams::Traffic,
     /// A handle that lets another task in this process, such as a key ceremony, run its own streams over these connections.
     pub(crate) carrier: Carrier,
 }
@@ -150,6 +152,7 @@ async fn open_subprotocol(
         other_programs: mpsc::channel(1).1,
         other_shares: watch::channel(OtherShares::default()).1,
         listening: carrier.listening(),
+        traffic: streams::Traffic::default(),
         carrier,
     })
 }
@@ -165,6 +168,7 @@ async fn connect(
 ) -> Result<Mesh, Error> {
     let others: Vec<_> = peer_map.others().filter_map(|peer| peer_map.id(peer)).collect();
     let (behaviour, control, inbound) = streams::Behaviour::new(protocols, &others, host.limits);
+    let traffic = behaviour.traffic.clone();
     let started = swarm::start((host, software), &others, behaviour, metrics).await?;
     let listening = started.listening.clone();
     let (dial_requests, dials) = mpsc::channel(REQUESTS);
@@ -199,6 +203,7 @@ async fn connect(
     );
     tasks.spawn(driver.run(shutdown.clone()));
     Ok(Mesh {
+        traffic,
         peer_map,
         control,
         inbound,

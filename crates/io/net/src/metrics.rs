@@ -106,8 +106,10 @@ pub struct PeerReading {
     pub round_trips: (f64, u64),
     /// The round trip of the latest successful ping.
     pub last_round_trip: Option<Duration>,
-    /// How many times a ping or a message has shown that the peer is alive. It grows about once a second for a live peer.
+    /// How many times a ping or a message has shown that the peer is alive. It grows about once a second, except in a pause.
     pub signs_of_life: u64,
+    /// Whether the peer is in an announced pause between two statuses.
+    pub is_pausing: bool,
 }
 
 /// The network metrics of one libp2p host, such as its connections, traffic and ping times per peer.
@@ -133,6 +135,7 @@ pub(crate) struct Metrics {
     /// so they are not exported.
     last_ping_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
     pub(crate) signs_of_life: Family<Peer, Counter>,
+    pub(crate) pause_ends: Family<Peer, parking_lot::Mutex<Option<tokio::time::Instant>>>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,
     pub(crate) lost: Family<Loss, Counter>,
     pub(crate) faults: Family<FaultKind, Counter>,
@@ -173,6 +176,7 @@ impl Metrics {
             ping_success: Family::default(),
             last_ping_seconds: Family::default(),
             signs_of_life: Family::default(),
+            pause_ends: Family::default(),
             send_seconds: Family::new_with_constructor(send_histogram),
             lost: Family::default(),
             faults: Family::default(),
@@ -256,6 +260,10 @@ impl Metrics {
                 .get(&peer)
                 .map(|seconds| Duration::from_secs_f64(seconds.get())),
             signs_of_life: self.signs_of_life.get(&peer).map_or(0, |count| count.get()),
+            is_pausing: self
+                .pause_ends
+                .get(&peer)
+                .is_some_and(|end| *end.lock() > Some(tokio::time::Instant::now())),
         }
     }
 

@@ -89,23 +89,32 @@ impl MessageReceiver {
             let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);
             let received =
                 self.read(from, class, deadline, frame::read_after(first, stream, limit, budget)).await?;
-            if let Some(traffic) = &traffic {
-                traffic.message_arrived(opened);
+            if class == Class::Watermarks {
+                // The peer waits for a reply, so a fault has to end the stream.
+                let replied =
+                    timeout_at(deadline, watermarks::receive(&self.decoder, from, received, stream)).await;
+                replied.unwrap_or(Err(PeerFault::Overrun(class)))?;
+                continue;
             }
 
             let is_large = received.bytes.len() > shared_stream::LARGEST;
-            let handled = match class {
-                Class::Consensus => {
-                    timeout_at(deadline, receive_consensus(&self.decoder, from, Encoding::Fast, received))
-                        .await
-                }
-                _ => {
-                    timeout_at(deadline, receive_partials(&self.decoder, from, Encoding::Fast, received))
-                        .await
+            let handling = async {
+                match class {
+                    Class::Consensus => {
+                        receive_consensus(&self.decoder, from, Encoding::Fast, received).await
+                    }
+                    _ => receive_partials(&self.decoder, from, Encoding::Fast, received).await.map(|()| None),
                 }
             };
+            let handled = timeout_at(deadline, handling).await.unwrap_or(Err(PeerFault::Overrun(class)));
+            if let Some(traffic) = &traffic {
+                let pause = handled.as_ref().ok().copied().flatten();
+                traffic
+                    .message_arrived(opened, pause.map(|pause| pause.min(self.limits.quiet_ping_interval)));
+            }
+
             // The next message may be a good one.
-            if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {
+            if let Err(fault) = handled {
                 self.decoder.report_fault(from, fault);
             }
             if is_large {
@@ -145,7 +154,7 @@ impl MessageReceiver {
         let decoder = &self.decoder;
         let handling = async {
             match class {
-                Class::Consensus => receive_consensus(decoder, from, Encoding::Charon, received).await?,
+                Class::Consensus => _ = receive_consensus(decoder, from, Encoding::Charon, received).await?,
                 Class::Partials => receive_partials(decoder, from, Encoding::Charon, received).await?,
                 Class::Registrations => receive_registrations(decoder, from, received).await?,
                 Class::PeerInfo => {

@@ -29,8 +29,7 @@ use crate::containment::contained;
 use crate::limits::Limits;
 pub(crate) use handler::Handler;
 use subprotocols::{Opener, Subprotocols};
-use traffic::Traffic;
-pub(crate) use traffic::{Arrivals, TrafficRecorder};
+pub(crate) use traffic::{Arrivals, Traffic, TrafficRecorder};
 
 /// A stream that a peer opened, with the semaphore permit that counts it towards the peer's limit on open streams.
 pub(crate) struct Inbound {

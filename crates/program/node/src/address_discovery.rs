@@ -86,7 +86,7 @@ impl AddressDiscovery {
         let mut sole_ways = SoleWays::default();
         let mut last_word = Instant::now();
         loop {
-            store::clock::next_tick(POLL_INTERVAL).await;
+            store::ticks::next(POLL_INTERVAL).await;
             let Some(snapshot) = carrier.address_snapshot().await else { continue };
             learned = self.updated(&learned, &snapshot);
             if learned != stored && Instant::now() >= next_write {

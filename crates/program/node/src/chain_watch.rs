@@ -26,6 +26,9 @@ use crate::status::Status;
 /// How many consecutive polls must report the same new fork schedule, different from the one in use, before the node restarts to adopt it.
 const CONFIRMATIONS: u32 = 3;
 
+/// How often the beacon nodes are polled while they all respond, and the fork schedule stays the same. Otherwise they are polled each slot.
+const POLLS_AN_EPOCH: u64 = 8;
+
 /// How long a starting node waits for the beacon nodes to report their finalized epoch. The node uses that epoch to record which hard forks
 /// can no longer be rescheduled.
 ///
@@ -158,7 +161,7 @@ impl BeaconNodes {
         responses.into_iter().max().flatten()
     }
 
-    /// Polls the beacon nodes once per slot, and requests a restart of this node when the main (non-fallback) beacon nodes report a new
+    /// Polls the beacon nodes, and requests a restart of this node when the main (non-fallback) beacon nodes report a new
     /// fork schedule. The cluster's nodes restart in turns, so that they are not all offline at once: `wait_for_turn` receives the new
     /// schedule, and completes when this node may restart.
     pub(crate) async fn watch<F: Future<Output = ()>>(
@@ -170,13 +173,18 @@ impl BeaconNodes {
     ) {
         let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut changed = 0;
+        let (mut changed, mut slots_to_skip) = (0, 0);
         let mut dissent = BTreeMap::new();
         let mut settled_in = present(&chain.spec);
         let mut reported = chain.spec.clone();
         let names = self.main_names();
         loop {
             ticks.tick().await;
+            if slots_to_skip > 0 {
+                slots_to_skip -= 1;
+                continue;
+            }
+
             let announced = self.client.specs().await;
             let epoch = present(&chain.spec);
             if chain.spec.fork_at(epoch) != chain.spec.fork_at(settled_in) {
@@ -210,6 +218,9 @@ impl BeaconNodes {
                 continue;
             }
             changed = 0;
+            if announced.iter().all(Result::is_ok) {
+                slots_to_skip = (chain.spec.slots_per_epoch / POLLS_AN_EPOCH).saturating_sub(1);
+            }
             let found = self.find_dissent(&chain, &announced, &mut dissent);
             status.update(|state| state.fork_dissent = found);
             if std::mem::replace(&mut settled_in, epoch) != epoch {

@@ -78,12 +78,11 @@ pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
-) -> [(&'static str, BoxFuture<'static, ()>); 4] {
-    let directories = vec![
-        context.config.data.state_directory(),
-        store::changes::directory_of(&context.config.data, context.lock.lock_hash),
-    ];
-    let files = DirectoryWatch::start(directories, Duration::from_millis(context.spec.slot_duration_ms));
+) -> [(&'static str, BoxFuture<'static, ()>); 5] {
+    let (files, watching) = DirectoryWatch::start(
+        context.keeper.clone(),
+        Duration::from_millis(context.spec.slot_duration_ms) / 2,
+    );
     let lifecycle_files = files.clone();
 
     let context = Arc::new(context);
@@ -112,6 +111,7 @@ pub(crate) fn tasks(
             PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
+        ("the directory watch task", watching.boxed()),
         ("the invitation task", invitations::serve(context).map(|never| match never {}).boxed()),
     ]
 }
@@ -148,12 +148,12 @@ async fn run(
         recovery,
     };
     let mut exchange = Exchange::start(context).await?;
-    let mut tick = Box::pin(tokio::time::sleep(Duration::ZERO));
+    let mut tick = store::ticks::now();
     let mut has_work = true;
     loop {
         tokio::select! {
             () = &mut tick => {
-                tick.set(store::clock::next_tick(TICK));
+                tick = store::ticks::next(TICK);
                 if files.should_read() || has_work || changes.is_active() {
                     block_in_place(|| {
                         has_work = !changes.start_due_actions()? || changes.is_active();
@@ -165,11 +165,16 @@ async fn run(
                 }
             }
             event = exchange.next() => {
-                has_work = true;
+                if !std::mem::replace(&mut has_work, true) {
+                    tick = Box::pin(store::clock::next_tick(TICK));
+                }
                 block_in_place(|| exchange.handle(event, &mut changes.stored))?;
             }
         }
         exchange.query_if_due(&changes.stored.pool, builders::own_report(context));
+        if changes.is_active() || exchange.has_query_pending() {
+            store::ticks::wake();
+        }
     }
 }
 

@@ -93,14 +93,14 @@ impl FeeChanges {
     /// Applies changes of fee recipients and gas limits, until the task is aborted. Each change is a signed builder registration. It comes
     /// from a peer, or from the local file of registrations that override those in the cluster lock.
     pub(crate) async fn follow(self, mut state: FeeState, mut updates: Updates) {
-        let mut file_check = Box::pin(tokio::time::sleep(Duration::ZERO));
+        let mut file_check = store::ticks::now();
         // Invalid signatures are expensive to check, so a peer that sends one is ignored for the rest of that epoch.
         let mut forged_in: BTreeMap<PeerIndex, Epoch> = BTreeMap::new();
         loop {
             let update = tokio::select! {
                 Some(update) = updates.next() => Some(update),
                 () = &mut file_check => {
-                    file_check.set(store::clock::next_tick(FILE_CHECK));
+                    file_check = store::ticks::next(FILE_CHECK);
                     None
                 }
             };
@@ -129,6 +129,9 @@ impl FeeChanges {
                             problem,
                             "Ignoring fee recipient from peer"
                         );
+                    }
+                    if !taken.changed.is_empty() {
+                        store::ticks::wake();
                     }
                     let changed: Vec<_> = taken.changed.into_values().collect();
                     self.announce_changes(&mut state, &changed, &name).await;

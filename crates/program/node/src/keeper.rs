@@ -14,6 +14,8 @@
 //! The keeper never connects to a peer or a beacon node.
 
 pub(crate) mod child;
+#[cfg(target_os = "linux")]
+mod file_changes;
 mod files;
 pub(crate) mod keystores;
 pub(crate) mod link;
@@ -83,6 +85,8 @@ pub(crate) struct Keeper {
     /// Held while creating a share bundle, an encrypted copy of the node's key shares for recovery. Only one is created at a time, because
     /// that decrypts all keystores and uses a lot of memory.
     sealing: tokio::sync::Mutex<()>,
+    #[cfg(target_os = "linux")]
+    file_changes: tokio::sync::Mutex<file_changes::FileChanges>,
 }
 
 struct Member {
@@ -112,6 +116,8 @@ impl Keeper {
             urgent_validators: OnceLock::new(),
             secret_files: OnceLock::new(),
             sealing: tokio::sync::Mutex::default(),
+            #[cfg(target_os = "linux")]
+            file_changes: tokio::sync::Mutex::default(),
         })
     }
 
@@ -205,6 +211,7 @@ impl Keeper {
                 self.stop.cancelled().await;
                 Ok(Response::Done)
             }
+            Request::AwaitFileChange => Ok(Response::IsWatching(self.await_file_change().await)),
             Request::AwaitClosed => {
                 let (custody, _) = self.opened()?;
                 custody.ended().await;
@@ -220,6 +227,24 @@ impl Keeper {
                 Ok(Response::Done)
             }
         }
+    }
+
+    /// Returns false at once if the directories cannot be watched.
+    async fn await_file_change(&self) -> bool {
+        #[cfg(target_os = "linux")]
+        if let Ok(member) = self.member() {
+            let data = &self.config.data;
+            let directory_of = |file: &std::path::Path| file.parent().unwrap_or(file).join(".");
+            let directories = [
+                data.state_directory(),
+                directory_of(data.lock()),
+                directory_of(&self.config.overrides_file),
+                data.path(names::CHANGES),
+                store::changes::directory_of(data, member.lock_hash),
+            ];
+            return self.file_changes.lock().await.next(&directories).await.is_ok();
+        }
+        false
     }
 
     /// Tells `run` that the node has read its files and bound its ports. `run` then calls the `prepared` callback that its caller passed
@@ -293,18 +318,22 @@ impl Keeper {
         let is_trial = false;
         let keystores = read_files(&self.config, &public_shares, is_trial)?;
         *self.awaiting_open.lock() = Some((lock, keystores));
-        self.restrict_files();
+        self.restrict_files(&public_shares);
         Ok(())
     }
 
-    fn restrict_files(&self) {
+    fn restrict_files(&self, shares: &[(GroupKey, ShareKey)]) {
         let signers = self.config.remote_signers.iter();
         let signer_keys = signers.filter_map(|signer| Some(signer.client_certificate.as_ref()?.1.as_path()));
-        let changed = self.secret_files().restrict(&self.config.data, signer_keys);
+        let own_shares: std::collections::BTreeSet<_> = shares.iter().map(|(_, share)| share.0).collect();
+
+        let files = self.secret_files();
+        let was_exposed = !files.exposed().is_empty();
+        let changed = files.restrict(&self.config.data, signer_keys, |key| own_shares.contains(key));
         if let Some(first) = changed.first() {
             tracing::warn!(
                 topic = "app", path = %first.display(), count = changed.len(),
-                help = "if you don't trust this machine's other users, treat the keys as stolen",
+                help = was_exposed.then_some("if you don't trust this machine's other users, treat the keys as stolen"),
                 "Removed other users' access to this node's files"
             );
         }

@@ -112,6 +112,7 @@ pub(crate) struct Runtime {
     /// How far the system time was ahead of the node's monotonic clock, in nanoseconds, as last reported to the duty engine.
     wall_ahead_ns: i64,
     is_clock_wrong: bool,
+    clock_checked: Instant,
     /// When the last clock drift warning was logged.
     clock_warned: Option<Instant>,
     /// When a fault was last logged for each peer.
@@ -154,6 +155,7 @@ impl Runtime {
             slot: eth::Slot(u64::MAX),
             wall_ahead_ns: 0,
             is_clock_wrong: false,
+            clock_checked: Instant::now(),
             clock_warned: None,
             peer_fault_logged: BTreeMap::new(),
             leaving_peers: BTreeSet::new(),
@@ -176,7 +178,7 @@ impl Runtime {
         mut events: mpsc::Receiver<net::Event>,
         (leave, shutdown): (CancellationToken, CancellationToken),
     ) {
-        let mut clock_check = Box::pin(tokio::time::sleep(std::time::Duration::ZERO));
+        let mut clock_check = store::ticks::now();
         self.step(Input::Tick);
         let brake = self.parts.brake.borrow().clone();
         if brake != duty::BrakeRecord::default() {
@@ -229,12 +231,13 @@ impl Runtime {
                     }
                 }
                 () = &mut clock_check => {
-                    clock_check.set(store::clock::next_tick(upkeep::CLOCK_CHECK));
+                    clock_check = store::ticks::next(upkeep::CLOCK_CHECK);
                     self.check_clock();
                     self.report_ability();
                 }
             }
         }
+        store::ticks::allow_rest(None);
         self.tasks.close();
         self.parts.peer_watermarks.send_replace(self.parts.engine.memory().into());
     }
@@ -247,6 +250,11 @@ impl Runtime {
 
     /// Feeds the engine an input, and then the consensus messages that it sent to itself. `from` is the peer that sent the input, if any.
     fn step_from(&mut self, from: Option<qbft::PeerIndex>, input: Input) {
+        // A resting node has no regular clock check, but must not start a duty without a recent one.
+        if self.clock_checked.elapsed() > upkeep::CLOCK_CHECK {
+            self.check_clock();
+        }
+
         let mut outputs = Vec::new();
         self.feed_engine(from, input, &mut outputs);
         while let Some(message) = self.own_messages.pop_front() {

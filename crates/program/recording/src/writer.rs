@@ -6,14 +6,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use duty::beacon_nodes::BeaconRules;
-use duty::{ConsensusRules, Input, Time};
+use duty::{ConsensusRules, Input, PeerMessage, Time};
 use eth::Spec;
 use qbft::PeerIndex;
 use store::DataDirectory;
 use store::names;
+use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use wire::charon::Codec;
 use zstd::stream::raw::CParameter;
@@ -30,9 +32,6 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// The number of recording files to keep, including the one being written.
 const FILES: usize = 2;
-
-/// The interval between flushes, and so the amount of its recording that a killed node may lose.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the writer waits for more inputs to batch up. Waking for each input would take CPU time from the duty that it belongs to.
 const GATHERING: Duration = Duration::from_millis(250);
@@ -102,22 +101,19 @@ pub struct RecorderConfig {
 /// the writer thread without blocking.
 pub struct Recorder {
     sender: mpsc::Sender<Message>,
+    /// Wakes the writer, which otherwise looks for inputs once a slot.
+    bell: SyncSender<()>,
     quotas: Quotas,
     lost: Arc<AtomicU64>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly every message is an input")]
-enum Message {
-    Input {
-        at: Time,
-        next_job: u64,
-        input: InputCopy,
-        /// The space that this input takes up in the writer's queue, as one semaphore permit per byte. Each peer, and the node itself, has
-        /// a limited number of permits. The writer releases the permits once it has written the input.
-        waiting: OwnedSemaphorePermit,
-    },
-    /// Flush the compressor's buffer, so that everything recorded so far reaches the current recording file.
-    Flush,
+struct Message {
+    at: Time,
+    next_job: u64,
+    input: InputCopy,
+    /// The space that this input takes up in the writer's queue, as one semaphore permit per byte. Each peer, and the node itself, has a
+    /// limited number of permits. The writer releases the permits once it has written the input.
+    _waiting: OwnedSemaphorePermit,
 }
 
 impl Recorder {
@@ -131,18 +127,9 @@ impl Recorder {
         let quotas = Quotas::new(config.spec.slot_duration_ns());
         let lost = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&lost);
-        tokio::task::spawn_blocking(move || Writer::new(config, counted).run(messages));
-        // It does not keep the writer from ending.
-        let writer = sender.downgrade();
-        tokio::spawn(async move {
-            loop {
-                store::clock::next_tick(FLUSH_INTERVAL).await;
-                let Some(writer) = writer.upgrade() else { return };
-                // A full channel is flushed the next time.
-                let _ = writer.try_send(Message::Flush);
-            }
-        });
-        Some(Recorder { sender, quotas, lost })
+        let (bell, rung) = sync_channel(1);
+        tokio::task::spawn_blocking(move || Writer::new(config, counted).run(messages, &rung));
+        Some(Recorder { sender, bell, quotas, lost })
     }
 
     /// Records an input, such as a peer message, before the duty engine handles it. `from` is the peer that sent it, if one did. `next_job`
@@ -150,9 +137,14 @@ impl Recorder {
     pub fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
         let waiting = self.quotas.take(from, size_of_copy(input), at);
         let message =
-            waiting.map(|waiting| Message::Input { at, next_job, input: InputCopy::of(input), waiting });
+            waiting.map(|waiting| Message { at, next_job, input: InputCopy::of(input), _waiting: waiting });
         if message.is_none_or(|message| self.sender.try_send(message).is_err()) {
             self.lost.fetch_add(1, Ordering::Relaxed);
+        }
+
+        if !is_routine(input) {
+            // A full channel means that the writer is about to wake.
+            let _ = self.bell.try_send(());
         }
     }
 }
@@ -222,16 +214,29 @@ impl Writer {
         Writer { config, codec, directory, lost, file: None, retry_at, context: BTreeMap::new() }
     }
 
-    fn run(mut self, mut messages: mpsc::Receiver<Message>) {
+    fn run(mut self, mut messages: mpsc::Receiver<Message>, bell: &Receiver<()>) {
+        let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         let mut is_warned = false;
         let mut latest = Time(0);
-        while let Some(message) = next(&mut messages) {
-            let written = match message {
-                Message::Flush => self.flush(),
-                Message::Input { at, next_job, input, waiting: _until_written } => {
-                    latest = at;
+        let mut is_flushed = true;
+        loop {
+            let written = match messages.try_recv() {
+                Ok(Message { at, next_job, input, _waiting }) => {
+                    (latest, is_flushed) = (at, false);
                     self.write(at, next_job, input)
                 }
+                Err(TryRecvError::Empty) if !is_flushed => {
+                    is_flushed = true;
+                    self.flush()
+                }
+                Err(TryRecvError::Empty) => {
+                    if bell.recv_timeout(slot).is_ok() {
+                        std::thread::sleep(GATHERING);
+                        let _ = bell.try_recv();
+                    }
+                    continue;
+                }
+                Err(TryRecvError::Disconnected) => break,
             };
             if let Err(error) = written {
                 self.file = None;
@@ -410,10 +415,20 @@ impl Writer {
     }
 }
 
-/// Receives the next message. If the channel was empty, blocks until one arrives and then sleeps for the duration `GATHERING`, so that the
-/// writer thread handles further messages in one batch.
-fn next(messages: &mut mpsc::Receiver<Message>) -> Option<Message> {
-    messages.try_recv().ok().or_else(|| messages.blocking_recv().inspect(|_| std::thread::sleep(GATHERING)))
+/// Whether an idle node has such inputs too. A killed node may lose a slot of these from its recording, and `GATHERING` of the others.
+fn is_routine(input: &Input) -> bool {
+    matches!(
+        input,
+        Input::Tick
+            | Input::Head { .. }
+            | Input::SyncStatus { .. }
+            | Input::WallTime { .. }
+            | Input::PeerClock { .. }
+            | Input::PeerInfo { .. }
+            | Input::WatermarkQuery { .. }
+            | Input::WatermarkReply { .. }
+            | Input::Message { message: PeerMessage::Status(_) | PeerMessage::BeaconNodes(_), .. }
+    )
 }
 
 /// Returns the recordings in a directory, oldest first.
@@ -454,7 +469,8 @@ pub(super) mod tests {
     #[test]
     fn with_a_stalled_writer_a_peers_large_messages_are_left_out_and_other_inputs_are_not() {
         let (sender, stalled) = mpsc::channel(1_000);
-        let mut recorder = Recorder { sender, quotas: Quotas::new(1), lost: Arc::default() };
+        let mut recorder =
+            Recorder { sender, bell: sync_channel(1).0, quotas: Quotas::new(1), lost: Arc::default() };
         let large = large_input();
         (0..100).for_each(|slot| recorder.record(Time(slot), 0, Some(PeerIndex(1)), &large));
         assert_eq!((stalled.len(), recorder.lost.load(Ordering::Relaxed)), (32, 68));

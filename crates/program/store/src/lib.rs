@@ -8,7 +8,7 @@
 //! | which files there are, and where | [`names`], [`row`], [`DataDirectory`] |
 //! | recognising the files that users supply | [`formats`] |
 //! | atomic writes | [`directory`] |
-//! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
+//! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`], [`ticks`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
 //! | state that persists across restarts | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
 //! | settings | [`config_file`], [`last_start`], [`proposer_config`] |
@@ -65,6 +65,7 @@ pub mod replacement_proofs;
 pub mod row;
 pub mod selections;
 pub mod share_bundles;
+pub mod ticks;
 pub mod usage;
 
 pub use custody::help;

@@ -8,6 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use custody::{KeystoreDirectory, Passphrase};
+use eth::PublicKeyBytes;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use crate::{DataDirectory, names};
@@ -25,9 +26,17 @@ pub struct SecretFiles {
     passphrase: Option<PathBuf>,
     /// One path per key share: its password file, or the keystore itself if there is no password file. There may be thousands, so a warning
     /// about permissions names their directories instead.
-    shares: Vec<PathBuf>,
+    shares: Vec<ShareFile>,
     /// The directory with the keystores, if the node signs with them itself. Otherwise a validator client may use them as another user.
     own_keystores: Option<PathBuf>,
+}
+
+#[derive(Debug, Default)]
+struct ShareFile {
+    path: PathBuf,
+    declared_key: Option<PublicKeyBytes>,
+    /// False for a keystore without a password file, unless the node has a passphrase.
+    can_be_opened: bool,
 }
 
 impl SecretFiles {
@@ -49,8 +58,13 @@ impl SecretFiles {
         // Phalanx and Charon write readable keystores, and protect only their random passwords. A passphrase may be guessed.
         let directory = keystores.map_or_else(|| data.path(names::KEYSTORES), Path::to_owned);
         if let Ok((found, _)) = KeystoreDirectory::read(&directory, None) {
-            files.shares =
-                found.files().map(|(keystore, password)| password.unwrap_or(keystore).to_owned()).collect();
+            for ((keystore, password), (_, declared_key)) in found.files().zip(found.declared()) {
+                files.shares.push(ShareFile {
+                    path: password.unwrap_or(keystore).to_owned(),
+                    declared_key,
+                    can_be_opened: password.is_some() || passphrase.is_some(),
+                });
+            }
         }
         files
     }
@@ -58,29 +72,42 @@ impl SecretFiles {
     /// Returns the files and directories whose permissions need tightening. Empty if other users cannot read any secret.
     pub fn exposed(&self) -> Vec<String> {
         let files = self.passphrase.iter().chain([&self.node_key]).filter_map(|file| exposed(file));
-        let directories = self.shares.iter().filter_map(|file| Some(exposed(file)?.parent()?.to_owned()));
+        let directories =
+            self.shares.iter().filter_map(|file| Some(exposed(&file.path)?.parent()?.to_owned()));
 
         let paths: BTreeSet<PathBuf> = files.chain(directories).collect();
         paths.iter().map(|path| path.display().to_string()).collect()
     }
 
     /// Removes other users' access to the secrets that the node signs with, and their write access to its other files. `signer_keys` are
-    /// the TLS keys for its remote signers. Returns the paths that were changed.
+    /// the TLS keys for its remote signers. Keystores that it does not load may belong to a validator client. Returns the changed paths.
     ///
     /// Files that belong to another user or cannot be changed stay as they are, and [`exposed`](Self::exposed) still reports them.
     pub fn restrict<'a>(
         &self,
         data: &DataDirectory,
         signer_keys: impl Iterator<Item = &'a Path>,
+        is_own_share: impl Fn(&PublicKeyBytes) -> bool,
     ) -> Vec<PathBuf> {
+        // A link under one of these names may lead to a directory that is shared on purpose.
+        let unless_linked =
+            |name: &str| Some(data.path(name)).filter(|path| !path.is_symlink() || path.is_file());
+        let is_loaded =
+            |file: &&ShareFile| file.can_be_opened && file.declared_key.as_ref().is_none_or(&is_own_share);
+
         let mut secrets = vec![self.node_key.clone()];
         secrets.extend(signer_keys.map(Path::to_owned));
-        secrets
-            .extend([names::KEY_CACHE, names::RECOVERY, names::EXIT_FILES_KEY].map(|name| data.path(name)));
+        secrets.extend(
+            [names::KEY_CACHE, names::RECOVERY, names::EXIT_FILES_KEY].into_iter().filter_map(unless_linked),
+        );
         if self.own_keystores.is_some() {
-            secrets.extend(self.passphrase.iter().chain(&self.shares).cloned());
-            secrets
-                .extend([names::NEXT, names::PREVIOUS_LOCKS, names::NAMED_FILES].map(|name| data.path(name)));
+            secrets.extend(self.passphrase.clone());
+            secrets.extend(self.shares.iter().filter(is_loaded).map(|file| file.path.clone()));
+            secrets.extend(
+                [names::NEXT, names::PREVIOUS_LOCKS, names::NAMED_FILES]
+                    .into_iter()
+                    .filter_map(unless_linked),
+            );
         }
 
         let mut ledger_log = data.ledger().as_os_str().to_owned();
@@ -90,7 +117,8 @@ impl SecretFiles {
         // Teku and Lodestar write lock files beside their keystores.
         let rows =
             names::TABLE.iter().filter(|row| ![names::KEYSTORES, names::VC_CONFIG].contains(&row.name));
-        state.extend(rows.map(|row| data.path(row.name)).chain(self.own_keystores.clone()));
+        state.extend(rows.filter_map(|row| unless_linked(row.name)));
+        state.extend(self.own_keystores.clone().filter(|_| self.shares.iter().all(|file| is_loaded(&file))));
 
         secrets.retain(|path| revoke(path, OTHERS_ALL));
         state.retain(|path| revoke(path, OTHERS_WRITE));
@@ -134,10 +162,11 @@ mod tests {
 
     #[test]
     fn only_a_node_that_signs_itself_closes_its_keystores_and_group_access_stays() {
-        for (signs, home_mode, expected) in [
-            (true, 0o777, [0o775, 0o775, 0o660, 0o660, 0o664, 0o664]),
-            (false, 0o777, [0o775, 0o777, 0o666, 0o660, 0o664, 0o664]),
-            (true, 0o1777, [0o1777, 0o775, 0o660, 0o660, 0o664, 0o664]),
+        for (signs, is_own, home_mode, expected) in [
+            (true, true, 0o777, [0o775, 0o775, 0o660, 0o660, 0o664, 0o664]),
+            (false, true, 0o777, [0o775, 0o777, 0o666, 0o660, 0o664, 0o664]),
+            (true, false, 0o777, [0o775, 0o777, 0o666, 0o660, 0o664, 0o664]),
+            (true, true, 0o1777, [0o1777, 0o775, 0o660, 0o660, 0o664, 0o664]),
         ] {
             let home = tempfile::tempdir().expect("a directory");
             let paths = [
@@ -158,16 +187,25 @@ mod tests {
             let files = SecretFiles {
                 node_key: paths[3].clone(),
                 passphrase: None,
-                shares: vec![paths[2].clone()],
+                shares: vec![ShareFile {
+                    path: paths[2].clone(),
+                    declared_key: Some(PublicKeyBytes([1; 48])),
+                    can_be_opened: true,
+                }],
                 own_keystores: signs.then(|| paths[1].clone()),
             };
-            let restrict = || files.restrict(&DataDirectory::at(home.path()), std::iter::empty());
+            let shared = tempfile::tempdir().expect("a directory");
+            fs::set_permissions(&shared, Permissions::from_mode(0o755)).expect("changed");
+            symlink(&shared, home.path().join(names::NAMED_FILES)).expect("linked");
+
+            let restrict = || files.restrict(&DataDirectory::at(home.path()), std::iter::empty(), |_| is_own);
             assert!(!restrict().is_empty());
             assert_eq!(
                 paths.each_ref().map(|path| path.metadata().expect("it exists").mode() & 0o7777),
                 expected
             );
             assert!(restrict().is_empty(), "the next start changes nothing");
+            assert_eq!(shared.path().metadata().expect("it exists").mode() & 0o777, 0o755);
         }
     }
 
@@ -183,7 +221,9 @@ mod tests {
 
         let files = SecretFiles {
             node_key: link,
-            shares: vec![secret.clone(), home.join("deleted")],
+            shares: [secret.clone(), home.join("deleted")]
+                .map(|path| ShareFile { path, ..ShareFile::default() })
+                .into(),
             ..SecretFiles::default()
         };
         let exposed_with = |modes: [u32; 3]| {

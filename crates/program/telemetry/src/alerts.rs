@@ -139,7 +139,7 @@ impl Alerts {
         let mut sent = 0;
         let mut blind_until = Slot(0);
         loop {
-            store::clock::next_tick(BETWEEN_STEPS).await;
+            store::ticks::next(BETWEEN_STEPS).await;
             self.note_failed_receivers(&outboxes);
             // A jump in the wall clock must neither resolve a problem nor delay a message.
             let now = began_s + began.elapsed().as_secs();

@@ -1,7 +1,7 @@
 //! Detects peers that are frozen or cut off while their connections are still open.
 //!
-//! Every peer gives a sign of life each second: a status message, or else a ping response. The network layer closes a connection only after
-//! several pings have timed out, which takes longer than a slot.
+//! Unless it has announced a pause, a peer gives a sign of life each second: a status message, or else a ping response. The network layer
+//! closes a connection only after several pings have timed out, which takes longer than a slot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +43,11 @@ impl Liveness {
             (peer, link)
         };
         self.0 = connected.map(link).collect();
+    }
+
+    /// Keeps the polls so far from counting against a peer that is in an announced pause.
+    pub fn excuse(&mut self, peer: PeerIndex) {
+        self.0.entry(peer).and_modify(|link| link.quiet_looks = 0);
     }
 
     /// Whether the peer is connected and has recently sent a status message or a ping response.

@@ -4,22 +4,17 @@
 use eth::Slot;
 use qbft::{PeerIndex, Time};
 
+use super::timers::EngineTimer;
 use super::{Engine, rollback};
-use crate::presence::STATUS_INTERVAL_MS;
 use crate::state::DutyState;
-use crate::timers::take_if_due;
 use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, PeerStatus, Protocol, To};
 
 /// What this node last announced, kept to detect changes:
 ///
 /// - `failed`: the duties for which it told its peers that it has nothing to propose.
 /// - `protocol`: what it told the operator about nodes that speak only Charon's protocol or need full blocks.
-///
-/// Also holds the timer for the periodic status message to the peers.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
-    /// When to send the peers the next heartbeat (`PeerStatus`). `None` while no peer is connected.
-    pub(super) next_at: Option<Time>,
     failed: Vec<Duty>,
     protocol: Option<ClusterProtocol>,
 }
@@ -85,21 +80,22 @@ impl Engine {
     pub(super) fn greet_peer(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         if self.speaks_fast() {
             self.presence.connect(peer, self.now);
-            self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
+            self.start_statuses();
             out.push(self.status_for(peer));
             self.send_latest_beacon_report(peer, out);
             self.send_brake_reports(To::Peer(peer), out);
         }
     }
 
-    /// Broadcasts this node's heartbeat (`PeerStatus`) once a second. Also emits `EngineEvent::Protocol`, which reports these two lists to
+    /// Broadcasts this node's heartbeat (`PeerStatus`) if it is due. Also emits `EngineEvent::Protocol`, which reports these two lists to
     /// the operator, if either has changed:
     ///
     /// - The peers that support only Charon's consensus protocol.
     /// - The nodes that run with `--full-blocks`, because their validator clients do not sign blinded blocks.
     pub(super) fn broadcast_status_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
-        if !take_if_due(&mut self.announced.next_at, now) {
+        self.note_open_agreements();
+        if !self.has_fired(EngineTimer::Status) {
             return;
         }
         self.announced.failed = self.failed_duties();
@@ -133,9 +129,8 @@ impl Engine {
     }
 
     pub(super) fn broadcast_status(&mut self, out: &mut Vec<Output>) {
+        self.plan_next_status();
         out.extend(self.connected.iter().map(|peer| self.status_for(*peer)));
-        self.announced.next_at =
-            if self.connected.is_empty() { None } else { Some(self.now.plus_ms(STATUS_INTERVAL_MS)) };
     }
 
     fn failed_duties(&self) -> Vec<Duty> {
@@ -155,13 +150,14 @@ impl Engine {
             is_leaving: self.leaves_since.is_some(),
             sent_at: self.now,
             echo: self.presence.echo(peer, self.now),
+            next_in_ms: Some(self.next_status_in_ms()),
         };
         Output::SendMessage { to: To::Peer(peer), message: PeerMessage::Status(status) }
     }
 
     /// Returns the first slot in whose consensus instances this node votes. `None` if it is not voting, for example because it does not
     /// know its duties yet and so cannot start any instance.
-    fn votes_from(&self) -> Option<Slot> {
+    pub(super) fn votes_from(&self) -> Option<Slot> {
         let knows_duties =
             self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));
         if !knows_duties || self.leaves_since.is_some() || self.rollback.own_duplicates.forbids_signing() {

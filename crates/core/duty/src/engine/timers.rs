@@ -44,7 +44,7 @@ impl Engine {
         match timer {
             EngineTimer::Schedule => Some(self.schedule.next_event(&self.window, now)),
             EngineTimer::RollbackCheck => Some(self.rollback.deadline(now, &self.window)),
-            EngineTimer::Status => self.announced.next_at,
+            EngineTimer::Status => self.status_due_at(),
             EngineTimer::Review => self.beacon.review_at(now.max(self.now), &self.window),
             EngineTimer::Duties => Some(self.duties.deadline(&self.window)),
             EngineTimer::PollCheckpoints => self.beacon.poll_at(now.max(self.now), &self.window),

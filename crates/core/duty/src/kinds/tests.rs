@@ -58,7 +58,7 @@ impl Node {
             duties: Duties::default(),
             plural_readers: BTreeMap::new(),
             common: None,
-            presence: Presence::new(4),
+            presence: Presence::new(4, 12_000_000_000),
         }
     }
 

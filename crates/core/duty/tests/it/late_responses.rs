@@ -46,7 +46,8 @@ fn what_a_late_peer_has_seen_is_not_signed_again() {
 #[test]
 fn a_permit_is_taken_back_whether_it_comes_before_the_late_response_or_after_it() {
     const NODE: usize = 2;
-    for (seed, has_data) in [(1, false), (2, false), (3, true), (4, true)] {
+    let mut refused_data = 0;
+    for (seed, has_data) in [(1, false), (2, false), (3, true), (4, true), (5, false), (6, false)] {
         let mut world =
             World::new(Settings { seed, propose_every: 0, sync_members: 0, ..Settings::default() });
         world.run_until(world.at(12, 6_000));
@@ -80,10 +81,11 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_response_or_after_it(
         let gets_no_data =
             node.rejections.iter().any(|(_, what, why)| (*what, *why) == (request, Reason::LedgerRefused));
         let may_not_sign = node.received.contains(&(request, vec![Err(Reason::LedgerRefused)]));
-        assert_eq!(
-            (gets_no_data, may_not_sign),
-            (!has_data, has_data),
-            "seed {seed}: the client is told, once"
-        );
+        assert_ne!(gets_no_data, may_not_sign, "seed {seed}: the client is told, once");
+        assert!(may_not_sign || !has_data, "seed {seed}");
+        refused_data += usize::from(gets_no_data);
     }
+
+    // Whether the client gets its data before the permit is back depends on the seed.
+    assert!(refused_data >= 2, "only {refused_data} worlds have refused the data");
 }

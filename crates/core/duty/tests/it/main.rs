@@ -49,6 +49,7 @@ mod node;
 mod order;
 mod outages;
 mod own_bids;
+mod pace;
 mod parent_payloads;
 mod payload_votes;
 mod payloads;

@@ -32,6 +32,7 @@ const NEEDS_FULL_BLOCKS: u8 = 1;
 const HAS_ECHO: u8 = 2;
 const HAS_SLOW_LINES: u8 = 4;
 const IS_LEAVING: u8 = 8;
+const HAS_NEXT: u8 = 16;
 
 /// Encodes a signed consensus message with its justification. The message names the proposed value, such as a block, only by its hash. If
 /// `sends_value` is set, that value is appended in full. Other values that the justification names are not.
@@ -128,7 +129,8 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
         flag(status.needs_full_blocks, NEEDS_FULL_BLOCKS)
             | flag(status.echo.is_some(), HAS_ECHO)
             | flag(status.has_slow_lines, HAS_SLOW_LINES)
-            | flag(status.is_leaving, IS_LEAVING),
+            | flag(status.is_leaving, IS_LEAVING)
+            | flag(status.next_in_ms.is_some(), HAS_NEXT),
     );
     out.extend(std::iter::once(status.sent_at).chain(status.echo).flat_map(|time| time.0.to_le_bytes()));
     put_optional(status.votes_from.map(|slot| slot.0), out);
@@ -137,6 +139,7 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
     for duty in failed {
         put_duty(*duty, out);
     }
+    out.extend(status.next_in_ms.into_iter().flat_map(u16::to_le_bytes));
 }
 
 impl Codec {
@@ -263,6 +266,7 @@ fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
             failed.push(Duty::new(slot, kind));
         }
     }
+    let next_in_ms = if flags & HAS_NEXT != 0 { Some(u16::from_le_bytes(reader.array()?)) } else { None };
     reader.skip_extension()?;
     Ok(PeerStatus {
         votes_from,
@@ -272,5 +276,6 @@ fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
         is_leaving: flags & IS_LEAVING != 0,
         sent_at,
         echo,
+        next_in_ms,
     })
 }

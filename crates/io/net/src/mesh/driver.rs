@@ -1,5 +1,6 @@
 //! The task that owns the swarm. It tracks which peers are connected, and which connection carries each peer's messages. Its other parts
-//! are in `dialling.rs`, `identifying.rs`, `announcing.rs`, `relaying.rs`, `carrying.rs`, `recovery_links.rs` and `snapshots.rs`.
+//! are in `dialling.rs`, `identifying.rs`, `announcing.rs`, `relaying.rs`, `carrying.rs`, `pinging.rs`, `recovery_links.rs` and
+//! `snapshots.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionId, ListenError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, identify, ping};
+use libp2p::{Multiaddr, PeerId, Swarm, identify};
 use qbft::PeerIndex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -32,7 +33,6 @@ use crate::metrics::{self, Metrics};
 use crate::peer_map::PeerMap;
 use crate::redial::Redial;
 use crate::relay::Queries;
-use crate::streams::Arrivals;
 use crate::subprotocol::{Opening, Request};
 use crate::unreachable::UnreachablePeers;
 
@@ -228,7 +228,7 @@ impl Driver {
         self.connections.get(&peer).into_iter().flat_map(|links| &links.all)
     }
 
-    fn link_mut(&mut self, peer: PeerIndex, connection: ConnectionId) -> Option<&mut Link> {
+    pub(super) fn link_mut(&mut self, peer: PeerIndex, connection: ConnectionId) -> Option<&mut Link> {
         self.connections.get_mut(&peer)?.get_mut(connection)
     }
 
@@ -236,7 +236,7 @@ impl Driver {
         Instant::now() < self.eager_until
     }
 
-    fn metrics_of(&self, peer: PeerIndex) -> &Metrics {
+    pub(super) fn metrics_of(&self, peer: PeerIndex) -> &Metrics {
         if self.members.is_guest(peer) { &self.guest_metrics } else { &self.metrics }
     }
 
@@ -267,9 +267,10 @@ impl Driver {
 
     /// Drives the swarm until shutdown, then closes all connections.
     pub(crate) async fn run(mut self, shutdown: CancellationToken) {
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let traffic = self.swarm.behaviour().streams.traffic.clone();
+        let mut ticked = Instant::now() - TICK;
         loop {
+            let tick = self.next_tick(ticked);
             let due = self.next_dial();
             let warning = self.unreachable.next();
             let departure = self.departures.values().min().copied();
@@ -284,7 +285,15 @@ impl Driver {
                 Some(request) = self.subprotocol_requests.recv() => self.on_request(request),
                 Some(()) = self.subprotocol_ends.next() => self.close_subprotocols(),
                 Some((source, relay)) = self.relay_responses.responses.recv() => self.on_relay_known(source, relay),
-                _ = ticks.tick() => self.on_tick(),
+                () = tokio::time::sleep_until(tick) => {
+                    ticked = Instant::now();
+                    self.on_tick();
+                }
+                () = traffic.pause_ended() => {
+                    ticked = Instant::now();
+                    self.connections.values_mut().for_each(Links::doubt_all);
+                    self.on_tick();
+                }
                 () = until(due) => self.dial_due(),
                 () = until(departure) => self.remove_guests(),
                 () = until(visit) => self.end_visits(None),
@@ -295,6 +304,17 @@ impl Driver {
         self.sessions.clear();
         self.recovery_links.clear();
         self.show_sessions();
+    }
+
+    /// While all peers pause between their statuses and no ping is out, nothing can be overdue before the first pause has ended.
+    fn next_tick(&self, ticked: Instant) -> Instant {
+        let is_settled = self.members.all().into_iter().all(|peer| self.connections.contains_key(&peer))
+            && self.busy.is_empty()
+            && self.pushed.is_some();
+        let pause_ends =
+            self.connections.values().map(|links| links.pause_end().filter(|_| links.are_pings_held()));
+        let first_end = pause_ends.min().flatten().filter(|_| is_settled);
+        first_end.map_or(ticked, |end| end.max(ticked)) + TICK
     }
 
     fn on_tick(&mut self) {
@@ -417,7 +437,7 @@ impl Driver {
         }
     }
 
-    fn label(&self, peer: PeerIndex) -> metrics::Peer {
+    pub(super) fn label(&self, peer: PeerIndex) -> metrics::Peer {
         metrics::Peer { peer: self.members.name(peer).to_owned() }
     }
 
@@ -481,67 +501,6 @@ impl Driver {
         }
         self.choose_connection(peer);
         self.schedule_dials();
-    }
-
-    fn pace_pings(&mut self, peer: PeerIndex, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
-        let (Some(id), Some(links)) = (self.members.id(peer), self.connections.get_mut(&peer)) else {
-            return;
-        };
-
-        let received_before = links.chosen().and_then(|link| link.last_alive);
-        for (connection, pace) in links.pace_pings(arrivals, Instant::now(), &self.limits) {
-            self.swarm.behaviour_mut().ping.set_pace(id, connection, pace);
-        }
-        if links.chosen().and_then(|link| link.last_alive) > received_before {
-            self.on_sign_of_life(&id, peer);
-        }
-    }
-
-    /// Called when a ping or a message shows that the connection used for sending to the peer works.
-    fn on_sign_of_life(&mut self, id: &PeerId, peer: PeerIndex) {
-        self.metrics_of(peer).signs_of_life.get_or_create(&self.label(peer)).inc();
-        self.close_replaced_circuits(id, peer);
-        self.renew_circuits(peer);
-    }
-
-    fn on_ping(&mut self, event: &ping::Event) {
-        let Some(peer) = self.members.index(&event.peer) else {
-            return self.on_relay_ping(event.peer, event.connection, event.result.is_ok());
-        };
-        if event.result.is_err() {
-            self.close_recovery_link(peer, event.connection);
-        }
-        let Some(link) = self.link_mut(peer, event.connection) else { return };
-        match &event.result {
-            Ok(_) => link.ping_succeeded(Instant::now()),
-            Err(ping::Failure::Unsupported) => {
-                link.last_alive = None;
-                return;
-            }
-            Err(_) => link.failed_pings += 1,
-        }
-        let failed_pings = link.failed_pings;
-        // The metrics describe the way that messages take, and not a spare one.
-        let is_chosen = self.connections[&peer].chosen().is_some_and(|chosen| chosen.id == event.connection);
-        let label = self.label(peer);
-        let metrics = self.metrics_of(peer);
-        match &event.result {
-            Ok(round_trip) if is_chosen => {
-                metrics.pinged(&label, *round_trip);
-                self.on_sign_of_life(&event.peer, peer);
-            }
-            Ok(_) => {}
-            Err(error) => {
-                tracing::debug!(peer = label.peer, %error, "Ping failed");
-                metrics.ping_errors.get_or_create(&label).inc();
-                if is_chosen {
-                    metrics.ping_success.get_or_create(&label).set(0);
-                }
-                if failed_pings >= self.limits.ping_failures {
-                    self.close_connection(&event.peer, event.connection);
-                }
-            }
-        }
     }
 
     /// Closes the connection and treats it as closed at once, because a dead connection can take long to close.

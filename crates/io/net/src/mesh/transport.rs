@@ -70,6 +70,8 @@ fn quic(keys: &Keypair, quotas: Quotas, window: usize) -> Secured {
     let mut config = quic::Config::new(keys);
     config.max_connection_data = u32::try_from(window).unwrap_or(u32::MAX);
     config.max_stream_data = config.max_connection_data / 2;
+    // Pings keep a connection open and notice its death. A peer with a shorter idle timeout sends keep-alives of its own.
+    (config.keep_alive_interval, config.max_idle_timeout) = (std::time::Duration::from_secs(20), 45_000);
     let counted = move |(peer, connection), _| {
         let reserved = quotas
             .of(peer)

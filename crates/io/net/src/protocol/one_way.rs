@@ -4,7 +4,9 @@
 //! Charon opens a new stream for every message. Phalanx nodes send small consensus messages and small signature sets over long-lived
 //! streams, and may use the encodings of the fast protocol (docs/protocol/fast-wire.md).
 
-use duty::DutyKind;
+use std::time::Duration;
+
+use duty::{DutyKind, PeerMessage};
 use qbft::PeerIndex;
 use wire::charon::Codec;
 use wire::phalanx::is_vote;
@@ -16,13 +18,14 @@ use crate::event::Event;
 use crate::fault::PeerFault;
 use crate::frame::Received;
 
-/// Decodes a received consensus message, verifies it if it is signed, and queues it for the node.
+/// Decodes a received consensus message, verifies it if it is signed, and queues it for the node. For a status, returns the pause that
+/// it announces, which may be zero.
 pub(crate) async fn receive_consensus(
     decoder: &Decoder,
     from: PeerIndex,
     encoding: Encoding,
     Received { bytes, reserved }: Received,
-) -> Result<(), PeerFault> {
+) -> Result<Option<Duration>, PeerFault> {
     let class = Class::Consensus;
     let decode = move |codec: &Codec, bytes: &[u8]| match encoding {
         Encoding::Charon => codec.consensus_message(bytes).map(|message| Event::Consensus { from, message }),
@@ -33,8 +36,15 @@ pub(crate) async fn receive_consensus(
     };
     let decoded = decoder.decode(from, class, bytes, decode).await?;
     let event = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
+    let pause = match &event {
+        Event::Message { message: PeerMessage::Status(status), .. } => {
+            Some(status.pause().unwrap_or_default())
+        }
+        _ => None,
+    };
+
     decoder.event_queues.send(from, class, event, Some(reserved)).await;
-    Ok(())
+    Ok(pause)
 }
 
 /// Returns true if only Phalanx nodes exchange partial signatures for this kind of duty. Other distributed validator clients have not

@@ -83,15 +83,32 @@ impl Requester {
         mut stream: Stream,
         request: impl FnOnce() -> Frame,
     ) -> Result<Bytes, RequestError> {
-        let class = self.class;
-        let _counted = self.metrics.stream(&self.name, class, "outbound");
         let begun = Instant::now();
         let frame = request();
         frame.write(&mut stream).await.map_err(stream_error)?;
         stream.close().await.map_err(stream_error)?;
-        self.metrics.sent(&self.name, class, frame.len(), begun.elapsed());
+        self.read_response(&mut stream, &frame, begun).await
+    }
+
+    /// Like [`Requester::send`], but leaves the stream open for the next request.
+    pub(crate) async fn exchange(&self, stream: &mut Stream, request: &Frame) -> Result<Bytes, RequestError> {
+        let begun = Instant::now();
+        request.write(stream).await.map_err(stream_error)?;
+        self.read_response(stream, request, begun).await
+    }
+
+    async fn read_response(
+        &self,
+        stream: &mut Stream,
+        request: &Frame,
+        begun: Instant,
+    ) -> Result<Bytes, RequestError> {
+        let class = self.class;
+        let _counted = self.metrics.stream(&self.name, class, "outbound");
+        self.metrics.sent(&self.name, class, request.len(), begun.elapsed());
+
         let limit = class.frame_limit(&self.limits);
-        let response = frame::read(&mut stream, limit, &Budget::new(limit)).await;
+        let response = frame::read(stream, limit, &Budget::new(limit)).await;
         let response = response.map_err(|error| RequestError::of_response(class, error))?;
         self.metrics.received(&self.name, class, response.bytes.len());
         Ok(response.bytes)

@@ -2,10 +2,12 @@
 //! highest epochs and slot that they have seen it sign.
 //!
 //! The response goes back on the query's own stream. If an operator runs two nodes with the same peer ID, a new stream could reach the one
-//! that did not ask.
+//! that did not ask. The stream stays open for the next query, except to 0.8.0.
 
+use bytes::Bytes;
 use duty::{WatermarkQuery, WatermarkReply};
 use libp2p::Stream;
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -60,17 +62,23 @@ pub(crate) async fn receive(
 pub(crate) struct WatermarkClient {
     requester: Requester,
     slots: Semaphore,
+    /// The stream of the previous query, with the number of the peer's session then.
+    idle: Mutex<Option<(Option<u64>, Stream)>>,
 }
 
 impl WatermarkClient {
     pub(crate) fn new(requester: Requester) -> WatermarkClient {
-        WatermarkClient { requester, slots: Semaphore::new(MAX_PENDING) }
+        WatermarkClient { requester, slots: Semaphore::new(MAX_PENDING), idle: Mutex::default() }
     }
 
-    pub(crate) async fn query(&self, query: &WatermarkQuery) -> Result<WatermarkReply, WatermarkQueryError> {
+    pub(crate) async fn query(
+        &self,
+        query: &WatermarkQuery,
+        session: Option<u64>,
+    ) -> Result<WatermarkReply, WatermarkQueryError> {
         let Ok(_slot) = self.slots.try_acquire() else { return Err(WatermarkQueryError::Failed) };
         let requester = &self.requester;
-        let response = timeout(requester.limits.send_deadline, self.request(query)).await;
+        let response = timeout(requester.limits.send_deadline, self.request(query, session)).await;
         match response.unwrap_or(Err(RequestError::Peer(PeerFault::Stalled(Class::Watermarks)))) {
             Ok(reply) => Ok(reply),
             Err(RequestError::Peer(fault)) => {
@@ -87,9 +95,36 @@ impl WatermarkClient {
         }
     }
 
-    async fn request(&self, query: &WatermarkQuery) -> Result<WatermarkReply, RequestError> {
-        let request = || Frame::new(&phalanx::encode_watermark_query(query));
-        let response = self.requester.request(request).await?;
+    async fn request(
+        &self,
+        query: &WatermarkQuery,
+        session: Option<u64>,
+    ) -> Result<WatermarkReply, RequestError> {
+        let response = self.exchange(Frame::new(&phalanx::encode_watermark_query(query)), session).await?;
         decode_response(Class::Watermarks, || phalanx::decode_watermark_reply(&response))
+    }
+
+    /// A stream is reused only after a whole response, so no response can be taken for that of a later query.
+    async fn exchange(&self, request: Frame, session: Option<u64>) -> Result<Bytes, RequestError> {
+        let (requester, class) = (&self.requester, Class::Watermarks);
+
+        let idle = self.idle.lock().take().filter(|(opened_in, _)| *opened_in == session);
+        if let Some((_, mut stream)) = idle {
+            match requester.exchange(&mut stream, &request).await {
+                // Its connection has been closed since.
+                Err(RequestError::Network(_)) => {}
+                response => return response.inspect(|_| *self.idle.lock() = Some((session, stream))),
+            }
+        }
+
+        let (protocol, mut stream) =
+            requester.open(class.shared_protocol().into_iter().chain([class.protocol()]).collect()).await?;
+        if protocol == class.protocol() {
+            return requester.send(stream, || request).await;
+        }
+        requester
+            .exchange(&mut stream, &request)
+            .await
+            .inspect(|_| *self.idle.lock() = Some((session, stream)))
     }
 }

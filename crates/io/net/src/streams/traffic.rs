@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use libp2p::swarm::ConnectionId;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// The timing of the messages that have arrived on one connection since the last call to `Traffic::take`.
@@ -15,6 +18,8 @@ pub(crate) struct Arrivals {
     /// When the most recently opened stream on this connection was opened. Only streams that have delivered a message since the last call
     /// to `Traffic::take` count.
     pub(crate) newest_stream: Instant,
+    /// When the peer's next status is due, if a status was among the messages.
+    pub(crate) next_status: Option<Instant>,
 }
 
 /// Records which connections have received messages since the last call to `take`. A recent message shows that a connection is alive, so
@@ -23,7 +28,14 @@ pub(crate) struct Arrivals {
 /// Each record also says when the peer opened the stream that the messages came on. The peer opens a new stream when it moves to another
 /// connection. Such a move suggests that the old connection is broken, so this node pings the old connection again before relying on it.
 #[derive(Clone, Default)]
-pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
+pub(crate) struct Traffic(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    arrivals: Mutex<BTreeMap<ConnectionId, Arrivals>>,
+    is_pausing: AtomicBool,
+    pause_ended: Notify,
+}
 
 impl Traffic {
     pub(crate) fn on(&self, connection: ConnectionId) -> TrafficRecorder {
@@ -31,7 +43,23 @@ impl Traffic {
     }
 
     pub(crate) fn take(&self) -> BTreeMap<ConnectionId, Arrivals> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.0.arrivals.lock())
+    }
+
+    /// Records whether this node's latest status has announced a pause.
+    pub(crate) fn set_pausing(&self, is_pausing: bool) {
+        if self.0.is_pausing.swap(is_pausing, Ordering::Relaxed) && !is_pausing {
+            self.0.pause_ended.notify_one();
+        }
+    }
+
+    pub(crate) fn is_pausing(&self) -> bool {
+        self.0.is_pausing.load(Ordering::Relaxed)
+    }
+
+    /// Completes when this node returns to one status a second, because something is overdue or a block is near.
+    pub(crate) async fn pause_ended(&self) {
+        self.0.pause_ended.notified().await;
     }
 }
 
@@ -43,11 +71,18 @@ pub(crate) struct TrafficRecorder {
 }
 
 impl TrafficRecorder {
-    pub(crate) fn message_arrived(&self, stream_opened: Instant) {
-        let mut traffic = self.traffic.0.lock();
-        let newest_stream = traffic
-            .get(&self.connection)
-            .map_or(stream_opened, |earlier| earlier.newest_stream.max(stream_opened));
-        traffic.insert(self.connection, Arrivals { latest: Instant::now(), newest_stream });
+    /// `pause` is the time until the next status, if the message is a status.
+    pub(crate) fn message_arrived(&self, stream_opened: Instant, pause: Option<Duration>) {
+        let now = Instant::now();
+        let mut all = self.traffic.0.arrivals.lock();
+        let arrivals = all.entry(self.connection).or_insert(Arrivals {
+            latest: now,
+            newest_stream: stream_opened,
+            next_status: None,
+        });
+
+        arrivals.latest = now;
+        arrivals.newest_stream = arrivals.newest_stream.max(stream_opened);
+        arrivals.next_status = pause.map(|pause| now + pause).or(arrivals.next_status);
     }
 }

@@ -17,26 +17,32 @@ fn query() -> WatermarkQuery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_query_is_served_on_its_own_stream() {
+async fn queries_are_served_on_one_stream_that_stays_open() {
     let mut nodes = connected(2).await;
-    let requester = nodes[0].host.clone();
-    let response = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
-    let (from, received, responder) = nodes[1]
-        .wait_for(|event| match event {
-            Event::WatermarkQuery { from, query, responder } => Some((from, query, responder)),
-            _ => None,
-        })
-        .await;
-    assert_eq!((from, received), (PeerIndex(0), query()));
-    let reply = WatermarkReply {
-        at: Time(3),
-        seen: Some(Watermarks::new()),
-        since: Some(Time(2)),
-        linked_since: Some(Time(2)),
-        duplicate: Some(query().instance),
-    };
-    responder.send(reply.clone());
-    assert_eq!(response.await.expect("it ends"), Ok(reply));
+    let mut streams = Vec::new();
+    for at in 0..3 {
+        let requester = nodes[0].host.clone();
+        let response = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
+        let (from, received, responder) = nodes[1]
+            .wait_for(|event| match event {
+                Event::WatermarkQuery { from, query, responder } => Some((from, query, responder)),
+                _ => None,
+            })
+            .await;
+        assert_eq!((from, received), (PeerIndex(0), query()));
+
+        let reply = WatermarkReply {
+            at: Time(at),
+            seen: Some(Watermarks::new()),
+            since: Some(Time(2)),
+            linked_since: Some(Time(2)),
+            duplicate: Some(query().instance),
+        };
+        responder.send(reply.clone());
+        assert_eq!(response.await.expect("it ends"), Ok(reply));
+        streams.push(nodes[1].metric("p2p_peer_streams", "witness"));
+    }
+    assert_eq!(streams, [1.0; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 /// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process assumes that its
 /// parent is suspended, and suspends itself too.
-pub const PULSE: Duration = Duration::from_secs(1);
+pub const PULSE: Duration = Duration::from_secs(2);
 
-/// After this many missed heartbeats (*pulses*) in a row, the process assumes that its parent is suspended, and suspends itself too. The
-/// parent's next pulse resumes it.
+/// If all these waits end without a pulse, the process assumes that its parent is suspended, and suspends itself too. The parent's next
+/// pulse resumes it.
 ///
-/// The code counts timeouts, not elapsed time, so a long sleep of the whole machine counts as only one miss.
-const MAX_MISSED_PULSES: usize = 3;
+/// The code counts timeouts, not elapsed time, so a long sleep of the whole machine ends only one wait.
+const WAITS_MS: [i32; 3] = [2_500, 750, 750];
 
 /// Returns the signal set that contains only `SIGCONT`.
 fn sigcont_only() -> libc::sigset_t {
@@ -63,14 +63,15 @@ pub fn send_pulse(child: u32) {
 pub fn start_pulse_watchdog() -> io::Result<()> {
     let watch = || {
         let signals = sigcont_only();
-        let timeout = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
-        let wait_for_pulse = || {
+        let wait_for_pulse = |ms: i32| {
+            let timeout =
+                libc::timespec { tv_sec: (ms / 1_000).into(), tv_nsec: (ms % 1_000 * 1_000_000).into() };
             // SAFETY: both structures outlive the call.
             let signal = unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const timeout) };
             signal > 0
         };
         loop {
-            let is_parent_running = (0..MAX_MISSED_PULSES).any(|_| wait_for_pulse());
+            let is_parent_running = WAITS_MS.into_iter().any(wait_for_pulse);
             if !is_parent_running {
                 // SAFETY: the call touches no memory.
                 unsafe { libc::raise(libc::SIGSTOP) };

@@ -275,6 +275,9 @@ impl ChainClient {
         if let BeaconNode::Up { peers: Some(peers), .. } = beacon {
             self.config.metrics.upstream.peers(peers);
         }
+        if !matches!(beacon, BeaconNode::Up { syncing: false, .. }) || !findings.outages.is_empty() {
+            store::ticks::wake();
+        }
         self.config.status.update(|state| {
             state.beacon = Some(beacon);
             state.peerless_beacon_nodes =

@@ -24,7 +24,7 @@ const SUBPROTOCOL: &str = "changes/1";
 
 /// How often to ask a peer for missing messages about suggested cluster changes, while neither side has new ones. This polling only guards
 /// against a lost message.
-const IDLE_INTERVAL: Duration = Duration::from_secs(60);
+const IDLE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The delay before retrying a peer that did not respond. The peer might be starting up or running Charon.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
@@ -80,6 +80,11 @@ impl Exchange {
 
     pub(super) fn builder_reports(&self) -> &PeerReports {
         &self.builder_reports
+    }
+
+    /// Whether a query is only waiting for the minimum interval to pass.
+    pub(super) fn has_query_pending(&self) -> bool {
+        self.peers.values().any(|peer| peer.interval == MIN_INTERVAL)
     }
 
     /// Waits for a query from a peer, or for the response to one of this node's queries.

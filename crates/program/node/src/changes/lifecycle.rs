@@ -14,7 +14,8 @@ use duty::{BrakeRecord, Input};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
 use reconfiguration::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step};
-use store::clock::{next_tick, unix_now};
+use store::clock::unix_now;
+use store::ticks;
 use tokio::sync::{mpsc, watch};
 
 use self::jobs::Jobs;
@@ -25,8 +26,8 @@ use super::recovery::RecoveryProtocol;
 use crate::RestartReason;
 use crate::directory_watch::DirectoryWatch;
 
-/// The polling interval of the state machine that handles key rotation, restores and leaving the cluster. It runs at least this often.
-/// While a cluster change is under way, the data directory is also reread at this interval.
+/// The polling interval of the state machine that handles key rotation, restores and leaving the cluster. It runs at least this often,
+/// unless the node rests. While a cluster change is under way, the data directory is also reread at this interval.
 const TICK: Duration = Duration::from_millis(500);
 
 /// Runs the state machine that decides when the node backs up, expires or replaces its key shares, and when it restarts or stops. Executes
@@ -53,7 +54,7 @@ pub(super) async fn run(
     let mut other_shares = context.host.other_shares();
     let mut snapshot = Snapshot::read(Arc::clone(&recovery)).await;
     let mut next_snapshot = Fuse::<BoxFuture<'_, Snapshot>>::terminated();
-    let mut tick = Box::pin(next_tick(TICK));
+    let mut tick = ticks::next(TICK);
     loop {
         let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
             now: context.clock.now(),
@@ -77,6 +78,9 @@ pub(super) async fn run(
         // Forget the earlier attempts at actions that are no longer due.
         jobs.keep_only(&actions);
         let is_changing = !actions.is_empty() || do_shares_expire || doubts_shares || snapshot.is_changing();
+        if is_changing || wake.is_some() {
+            ticks::wake();
+        }
         for action in actions {
             carry_out(action, &context, &mut jobs, &engine).await;
         }
@@ -89,7 +93,7 @@ pub(super) async fn run(
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
             }
             () = &mut tick => {
-                tick.set(next_tick(TICK));
+                tick = ticks::next(TICK);
                 if next_snapshot.is_terminated() && (files.should_read() || is_changing || has_open_change(&context)) {
                     next_snapshot = Snapshot::read(Arc::clone(&recovery)).boxed().fuse();
                 }

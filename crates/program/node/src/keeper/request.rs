@@ -75,6 +75,8 @@ pub(crate) enum Request {
     /// The operator's signals go to the keeper, the parent process that holds the key shares. So the sandboxed child process sends this
     /// request at startup, and shuts down when the response arrives.
     AwaitStop,
+    /// Respond once a file of the node has been created, replaced or deleted since the previous response.
+    AwaitFileChange,
     /// Wait until the ledger's thread has ended.
     AwaitClosed,
     /// Close the slashing protection database for the rest of this run, so that the operator can move its file as soon as the node has
@@ -100,6 +102,8 @@ pub(crate) enum Response {
     StartupChecks(StartupChecks),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
+    /// The response to `Request::AwaitFileChange`. False if the keeper cannot watch the files, and has not waited.
+    IsWatching(bool),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The response to `Request::Seal`: an encrypted copy of the node's key shares, as JSON.
     ///

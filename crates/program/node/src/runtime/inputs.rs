@@ -123,6 +123,7 @@ impl Runtime {
                 self.step(Input::Connected(peer));
             }
             net::Event::Disconnected(peer) => {
+                store::ticks::allow_rest(None);
                 self.log_if_offline(peer);
                 self.note_connected_peers();
                 self.step(Input::Disconnected(peer));

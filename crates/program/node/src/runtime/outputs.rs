@@ -172,6 +172,11 @@ impl Runtime {
     }
 
     fn send_message(&self, to: To, message: &PeerMessage) {
+        if let PeerMessage::Status(status) = message {
+            let slot = std::time::Duration::from_millis(self.parts.spec.slot_duration_ms);
+            store::ticks::allow_rest(status.pause().map(|_| slot));
+        }
+
         let expires =
             message.duty().map_or_else(|| Instant::now() + STATUS_LIFETIME, |duty| self.expiry(duty));
         self.parts.host.send_message(recipients(to), message, expires);

@@ -1,4 +1,4 @@
-//! The runtime's periodic work: checking the clock every second, reporting each new slot, and compacting the ledger every epoch.
+//! The runtime's periodic work: checking the clock, reporting each new slot, and compacting the ledger every epoch.
 
 use std::time::Duration;
 
@@ -22,6 +22,11 @@ impl Runtime {
         let drift_ns = self.parts.clock.correct(self.parts.spec.slot_duration_ns());
         self.parts.metrics.clock_drift(drift_ns);
         let now = Instant::now();
+        self.clock_checked = now;
+        if drift_ns.abs() > WARN_DRIFT_NS {
+            store::ticks::wake();
+        }
+
         let is_due = self.clock_warned.is_none_or(|last| now >= last + BETWEEN_CLOCK_WARNINGS);
         if drift_ns.abs() > WARN_DRIFT_NS && is_due {
             self.clock_warned = Some(now);
@@ -63,6 +68,9 @@ impl Runtime {
         let validators = self.parts.keys.validator_count();
         let is_able = self.parts.status.read(|state| state.is_able(now, &self.parts.spec, validators));
         self.parts.host.set_able(is_able);
+        if is_able == Some(false) {
+            store::ticks::wake();
+        }
         let gloas_gaps = self.parts.status.read(|state| state.gloas_gaps());
         self.parts.host.set_gloas_gaps(GapKinds::of(&gloas_gaps).0);
         let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
@@ -116,6 +124,7 @@ impl Runtime {
         let withheld = self.parts.engine.withholds();
         if withheld != self.withheld {
             self.withheld = withheld;
+            store::ticks::wake();
             self.parts.status.update(|state| state.withheld = withheld);
             self.parts.metrics.withhold(withheld.is_some());
         }

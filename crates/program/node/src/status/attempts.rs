@@ -77,7 +77,7 @@ async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;
     loop {
-        store::clock::next_tick(POLL_INTERVAL).await;
+        store::ticks::next(POLL_INTERVAL).await;
         if status.read(|state| state.attempts.failures().next().is_some()) {
             let data = data.clone();
             let dismissed =

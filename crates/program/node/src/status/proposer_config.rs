@@ -47,6 +47,6 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
             chain.config.status.update(|observed| observed.proposer_config = state);
         }
 
-        store::clock::next_tick(POLL_INTERVAL).await;
+        store::ticks::next(POLL_INTERVAL).await;
     }
 }

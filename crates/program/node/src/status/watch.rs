@@ -10,7 +10,8 @@ use diagnosis::{Facts, Identity};
 use duty::Reason;
 use eth::Spec;
 use qbft::PeerIndex;
-use store::clock::{Clock, next_tick};
+use store::clock::Clock;
+use store::ticks;
 use tokio::time::sleep;
 
 use super::Status;
@@ -35,21 +36,27 @@ pub(crate) async fn peers(
     spec: Arc<Spec>,
 ) {
     for look in 1..=u64::MAX {
-        next_tick(POLL_INTERVAL).await;
+        ticks::next(POLL_INTERVAL).await;
         let connected = host.connected();
         let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);
         let readings: Vec<_> =
             others.zip(host.peer_readings()).filter(|(peer, _)| connected.contains(peer)).collect();
         let awaits_recovery = status.update(|state| {
             state.liveness.look(readings.iter().map(|(peer, read)| (*peer, read.signs_of_life)), clock.now());
+            for (peer, _) in readings.iter().filter(|(_, read)| read.is_pausing) {
+                state.liveness.excuse(*peer);
+            }
             state.pings =
                 readings.iter().filter_map(|(peer, read)| Some((*peer, read.last_round_trip?))).collect();
             // The brake mostly stops the peers too, and they are released one by one.
             state.withheld == Some(Reason::Brake)
                 || connected.iter().any(|peer| state.peers.says_unable(*peer))
         });
-        if look % RETRY_AFTER == 0 && awaits_recovery {
-            host.refresh_peer_info();
+        if awaits_recovery {
+            ticks::wake();
+            if look % RETRY_AFTER == 0 {
+                host.refresh_peer_info();
+            }
         }
 
         let facts = status.read(|state| Facts::gather(&identity, me.0.into(), state, clock.now(), &spec));

@@ -55,6 +55,7 @@ fn status(from: u8, sent_at: Time, failed: &[Duty]) -> Input {
         needs_full_blocks: false,
         has_slow_lines: false,
         is_leaving: false,
+        next_in_ms: None,
         sent_at,
         echo: Some(sent_at),
     };

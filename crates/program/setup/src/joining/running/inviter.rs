@@ -91,7 +91,7 @@ impl Inviter {
             if file.exists() {
                 self.serve_one(&mut open()?, rendezvous).await?;
             }
-            store::clock::next_tick(TICK).await;
+            store::ticks::next(TICK).await;
         }
     }
 

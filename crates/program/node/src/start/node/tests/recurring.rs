@@ -77,6 +77,7 @@ const WITHOUT_ACTION: &[(&str, &str)] = &[
     ("the keymanager task", "it only copies the imports' results"),
     ("the proposer config task", "it only asks the keeper, whose tests cover the retries"),
     ("the file permissions task", "it pauses for a minute, and only asks the keeper"),
+    ("the directory watch task", "it only wakes the other tasks, which also have timers"),
     ("the memory cleanup task", "nothing in it can fail"),
     ("the peer watermark task", "`testing::kills` has it write again and again"),
     ("the monitoring server", "it only answers"),
