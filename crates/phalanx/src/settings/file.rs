@@ -242,7 +242,7 @@ fn joined(origin: &Origin, flag: &str, mut items: Vec<String>, warnings: &mut Ve
                 && PeerAddress { peer: 0, address: address.to_owned() }.multiaddr().is_ok()
         }),
         "p2p-relays" => {
-            is_relay(item) && (item.contains('\0') || !item.split(',').map(str::trim).all(is_relay))
+            is_relay(item) && (item.contains('\0') || !urls_in(item).iter().all(|url| is_relay(url)))
         }
         _ => false,
     };
@@ -254,6 +254,18 @@ fn joined(origin: &Origin, flag: &str, mut items: Vec<String>, warnings: &mut Ve
         ));
     }
     items.join(",")
+}
+
+/// Splits a list of URLs at the commas that are not part of a query or a password.
+fn urls_in(list: &str) -> Vec<String> {
+    let mut urls: Vec<String> = Vec::new();
+    for part in list.split(',').map(str::trim) {
+        match urls.last_mut() {
+            Some(last) if super::value::continues(last, part) => *last = format!("{last}%2C{part}"),
+            _ => urls.push(part.to_owned()),
+        }
+    }
+    urls
 }
 
 /// Parses a YAML config file. Values are kept as raw text, because YAML would parse an unquoted address as a number.

@@ -256,7 +256,7 @@ fn begins_address(word: &str) -> bool {
 }
 
 /// Returns true if the comma between `address` and `rest` is part of the URL's query or password, rather than a separator.
-fn continues(address: &str, rest: &str) -> bool {
+pub(super) fn continues(address: &str, rest: &str) -> bool {
     let first = rest.split_whitespace().next().unwrap_or_default();
     let Some((_, after_scheme)) = address.split_once("://") else { return false };
     let is_in_password =

@@ -135,8 +135,9 @@ fn the_book_has_every_page() {
 #[ignore = "takes over five seconds"]
 fn every_flag_in_the_guides_exists() {
     let about_other_programs = ["clients.md", "eth-docker.md", "kubernetes.md", "mev-boost.md", "reasons.md"];
-    let of_other_programs = "beacon-liveness-tracking-enabled check decrypt detach entrypoint follow http-host-allowlist ignore-missing input \
-                             key-manager-api-enabled list local-block-value-boost locked mode now owner path repo rest-api-host-allowlist rm stateless target track-liveness volumes";
+    let of_other_programs = "backup-dir check datadir decrypt detach entrypoint file follow http-host-allowlist ignore-missing input \
+                             key-manager-api-enabled list local-block-value-boost locked mode now owner path repo rest-api-host-allowlist \
+                             rm slashing-protection-export-dir stateless target volumes wallet-dir";
     let own = COMMANDS
         .into_iter()
         .chain([&["report"][..], &["fleet", "status"], &["fleet", "restart"]])
