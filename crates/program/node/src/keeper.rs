@@ -242,7 +242,13 @@ impl Keeper {
                 data.path(names::CHANGES),
                 store::changes::directory_of(data, member.lock_hash),
             ];
-            return self.file_changes.lock().await.next(&directories).await.is_ok();
+            let watched = self.file_changes.lock().await.next(&directories).await;
+
+            if let Err(error) = &watched {
+                static LOGGED: std::sync::Once = std::sync::Once::new();
+                LOGGED.call_once(|| tracing::info!(topic = "app", %error, "Cannot watch files, polling them instead (uses more CPU)"));
+            }
+            return watched.is_ok();
         }
         false
     }

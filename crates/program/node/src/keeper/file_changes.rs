@@ -3,13 +3,17 @@
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::io::Errno;
 use store::names;
 use tokio::io::unix::AsyncFd;
 use tokio::task::block_in_place;
+
+/// The `statfs` types of NFS, SMB, CIFS, SMB2, FUSE, 9p, Ceph and VirtualBox shares. They report no writes from another machine.
+const SHARED_FILE_SYSTEMS: [u32; 8] =
+    [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x0102_1997, 0x00c3_6400, 0x786f_4256];
 
 #[derive(Default)]
 pub(super) struct FileChanges(Option<AsyncFd<OwnedFd>>);
@@ -34,6 +38,12 @@ impl FileChanges {
         let events = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
         for directory in directories {
             match block_in_place(|| inotify::add_watch(&inotify, directory, events)) {
+                Ok(_) if block_in_place(|| is_shared(directory)) => {
+                    return Err(io::Error::other(format!(
+                        "{} is on a shared file system",
+                        directory.display()
+                    )));
+                }
                 Ok(_) | Err(Errno::NOENT) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -41,6 +51,11 @@ impl FileChanges {
         self.0 = Some(inotify);
         Ok(())
     }
+}
+
+fn is_shared(directory: &Path) -> bool {
+    let kind = rustix::fs::statfs(directory).ok().and_then(|found| u32::try_from(found.f_type).ok());
+    kind.is_some_and(|kind| SHARED_FILE_SYSTEMS.contains(&kind))
 }
 
 /// Waits for events, and returns true unless they are all about files that the node rewrites with each duty.

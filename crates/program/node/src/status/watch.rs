@@ -12,7 +12,7 @@ use eth::Spec;
 use qbft::PeerIndex;
 use store::clock::Clock;
 use store::ticks;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Status;
 use crate::keymanager::FailedImports;
@@ -21,9 +21,9 @@ use crate::keymanager::FailedImports;
 /// Without these extra requests, this node could take a minute to notice that the peer has recovered.
 const RETRY_AFTER: u64 = 5;
 
-/// The node looks for new problems in its status every `ONSETS_AFTER * POLL_INTERVAL`. A problem's start time is the time of the first
-/// check that sees the problem. That is precise enough, because start times are displayed only to the minute.
-const ONSETS_AFTER: u64 = 5;
+/// The shortest time between two looks for new problems. A problem's start time is that of the first look that sees it. That is precise
+/// enough, because start times are displayed only to the minute.
+const BETWEEN_ONSET_CHECKS: Duration = Duration::from_secs(5);
 
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
 
@@ -35,6 +35,7 @@ pub(crate) async fn peers(
     clock: Clock,
     spec: Arc<Spec>,
 ) {
+    let mut onsets_checked = Instant::now();
     for look in 1..=u64::MAX {
         ticks::next(POLL_INTERVAL).await;
         let connected = host.connected();
@@ -62,7 +63,8 @@ pub(crate) async fn peers(
         let facts = status.read(|state| Facts::gather(&identity, me.0.into(), state, clock.now(), &spec));
         host.set_ability(diagnosis::own_ability(&facts));
 
-        if look % ONSETS_AFTER == 0 {
+        if onsets_checked.elapsed() >= BETWEEN_ONSET_CHECKS {
+            onsets_checked = Instant::now();
             let problems = diagnosis::diagnose(&facts).problems;
             status.update(|state| state.onsets.update(&problems, facts.now));
         }
