@@ -37,6 +37,8 @@ const SECRETS: Rule = Rule {
         "Seed",
         "seal_for",
         "new_recovery_key",
+        "ShareExport",
+        "combine_exports",
     ],
     places: &[
         ("custody/src/", "holds the key shares"),
@@ -50,6 +52,7 @@ const SECRETS: Rule = Rule {
         ("phalanx/src/command/create_cluster/split.rs", "`create cluster`"),
         ("phalanx/src/command/combine.rs", "`combine` puts whole keys together"),
         ("phalanx/src/command/keys.rs", "`keys` copies keystores"),
+        ("phalanx/src/command/keys/export.rs", "`keys export` hands over the shares of removed validators"),
         ("setup/src/keymanager.rs", "the upload to a validator client"),
         ("setup/src/backup/keystores.rs", "a backup has the keystores with their passwords"),
         (

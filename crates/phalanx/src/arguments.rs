@@ -58,7 +58,7 @@ pub(crate) use edit::{Edit, EditFlags};
 pub(crate) use exit::{Exit, ExitBroadcast, ExitDrop, ExitList, ExitSign};
 pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
 pub(crate) use fleet::{Fleet, FleetChoice, FleetFlags, FleetSuggest};
-pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysPlace};
+pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysExport, KeysPlace, RemovedValidators};
 pub(crate) use notify::{Notify, NotifyTest};
 pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal, RehearsalPace};
 pub(crate) use relay::Relay;

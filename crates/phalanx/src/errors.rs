@@ -65,6 +65,7 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
         .or_else(|| of::<staking::burn::Burned>(error))
         .or_else(|| of::<store::Error>(error))
         .or_else(|| of::<custody::Error>(error))
+        .or_else(|| of::<custody::ExportError>(error))
         .or_else(|| of::<custody::SignerError>(error))
         .or_else(|| of::<custody::KeystoreFault>(error))
         .or_else(|| of::<beacon::Error>(error))

@@ -1,5 +1,5 @@
-//! Simulates the lifecycle of a cluster epoch by epoch: changes, backups, restores, snapshots, exits, the brake, kills, failing disks, home
-//! networks without an open port, and a liar (docs/protocol/simulator.md).
+//! Simulates the lifecycle of a cluster epoch by epoch: changes, backups, restores, snapshots, exits, exports, the brake, kills, failing
+//! disks, home networks without an open port, and a liar (docs/protocol/simulator.md).
 //!
 //! Each node runs the production `reconfiguration::start`, `reconfiguration::switch` and `reconfiguration::lifecycle::Lifecycle`, with its
 //! replacement proofs, share bundles, waits and ledger. Ceremonies and duties are abstract, disks are plain values, and backups are copies
@@ -10,6 +10,7 @@ mod checker;
 mod disk;
 mod duties;
 mod events;
+mod exports;
 mod fixes;
 mod homes;
 mod invariant;
@@ -113,6 +114,7 @@ fn pass_epoch(world: &mut World) -> Result<(), Invariant> {
     all.clone().for_each(|at| world.live(at, false));
     // A waiting node relies on what its peers report after they have acted on this epoch's updates.
     world.waiting_nodes().into_iter().for_each(|at| world.live(at, false));
+    world.export_removed_shares();
     world.do_duties();
     world.check_deeds()?;
     all.for_each(|at| world.live(at, true));

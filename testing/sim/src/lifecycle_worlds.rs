@@ -28,12 +28,15 @@ pub(crate) fn sweep(range: &Range) -> bool {
         outcomes.iter().filter(|(seed, (has_failed, _))| *has_failed && one(**seed, false)).count();
     let sum = |count: fn(&Counts) -> u64| outcomes.values().map(|(_, counts)| count(counts)).sum::<u64>();
     println!(
-        "{} worlds from seed {} in {seconds:.1} s on {} threads; {} changes, {} restores, {} snapshots, {} parcels taken, {} ends learned, {} \
-         deletions of former shares, {} kills, {} slashings, {} void ends; {} worlds with an exit, {} worlds with two thresholds beyond the stated limits; {failures} failures",
+        "{} worlds from seed {} in {seconds:.1} s on {} threads; {} changes, {} validators removed, {} handed over, {} restores, {} snapshots, \
+         {} parcels taken, {} ends learned, {} deletions of former shares, {} kills, {} slashings, {} void ends; \
+         {} worlds with an exit, {} worlds with two thresholds beyond the stated limits; {failures} failures",
         outcomes.len(),
         range.first,
         range.threads,
         sum(|counts| counts.changes),
+        sum(|counts| counts.removals),
+        sum(|counts| counts.handed_over),
         sum(|counts| counts.restores),
         sum(|counts| counts.snapshots),
         sum(|counts| counts.share_bundles),

@@ -7,6 +7,8 @@ mod hashing;
 mod text;
 mod verify;
 
+use std::collections::BTreeSet;
+
 use bls::{GroupPublicKey, ShareIndex, SharePublicKey};
 use eth::{Address, DepositData, Root, SignedValidatorRegistration};
 
@@ -86,10 +88,23 @@ impl Lock {
 
     /// Returns a hash that identifies the current set of key shares, computed from the public keys of the first validator's shares.
     ///
-    /// One validator is enough, because resharing replaces the shares of all validators at once.
+    /// One validator is enough, because resharing replaces the shares of all validators at once. Removing validators changes the hash
+    /// too, so that nodes treat the earlier lock like one with replaced shares (docs/decisions/0021).
     pub fn shares_hash(&self) -> Root {
         let shares = self.validators.iter().take(1).flat_map(|validator| &validator.shares);
-        Root(crate::hash::hash_bytes(&shares.flat_map(|share| share.0.0).collect::<Vec<u8>>()))
+        let mut bytes: Vec<u8> = shares.flat_map(|share| share.0.0).collect();
+
+        if let removals @ 1.. = self.definition.removals() {
+            bytes.extend(removals.to_be_bytes());
+        }
+        Root(crate::hash::hash_bytes(&bytes))
+    }
+
+    /// Returns the validators that are in this lock, but not in `next`.
+    pub fn removed_by(&self, next: &Lock) -> Vec<&Validator> {
+        let staying: BTreeSet<GroupKey> =
+            next.validators.iter().map(|validator| validator.group_key).collect();
+        self.validators.iter().filter(|validator| !staying.contains(&validator.group_key)).collect()
     }
 
     /// Serializes the lock as the JSON of a lock file.

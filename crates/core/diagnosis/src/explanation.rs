@@ -233,7 +233,7 @@ fn whom_to_contact(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
         format!("Ask {}", listed(peers.iter().map(with_cause)))
     };
     format!(
-        "{send} whether the cluster has reshared its keys or changed operators since the backup. Run `phalanx slashing resume \
-         --no-new-shares` only if it has not: getting this wrong can get the validators slashed"
+        "{send} whether the cluster has reshared its keys, changed operators or removed validators since the backup. Run `phalanx \
+         slashing resume --no-new-shares` only if it has not: getting this wrong can get the validators slashed"
     )
 }

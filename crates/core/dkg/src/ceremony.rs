@@ -189,7 +189,7 @@ impl Ceremony {
     /// Returns the last epoch in which the old key shares may sign, which the operators of a resharing agree on before anyone signs the new
     /// cluster lock. Returns `None` until they have agreed.
     ///
-    /// Always `None` if the ceremony is not a resharing, or if any node might run Charon. A resharing with Charon agrees on no such epoch.
+    /// Always `None` if the ceremony generates keys, or if any node might run Charon. A resharing with Charon agrees on no such epoch.
     /// Instead, all nodes must be stopped for two epochs before the new shares are used.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.handover.last_epoch(&self.plan)

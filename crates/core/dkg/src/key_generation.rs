@@ -19,12 +19,13 @@ impl KeyGeneration {
     /// Selects the distributed key generation algorithm, FROST or Pedersen:
     ///
     /// - A resharing, which makes new shares of existing keys, always uses Pedersen.
+    /// - A removal of validators deals no shares. It only runs Pedersen's exchange of one-time keys, to which the handover is bound.
     /// - Adding validators to an existing cluster uses FROST if all nodes are known to run Phalanx. The reason is that Pedersen, as
     ///   implemented by Charon (Obol's distributed validator client), lets a few colluding operators choose and learn a new key.
     /// - Any other key ceremony uses the algorithm named in the cluster definition. This includes creating a cluster, which might have
     ///   Charon nodes.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
-        if plan.is_reshare() {
+        if !plan.makes_keys() {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))
         } else if plan.is_phalanx_only() {
             KeyGeneration::Frost(Frost::new(plan))

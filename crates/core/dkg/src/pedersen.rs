@@ -244,7 +244,8 @@ impl Pedersen {
     ///
     /// The protocol derives a separate session hash for each validator. This returns the first validator's.
     pub(crate) fn session(&self) -> Option<Digest> {
-        self.instances.first().map(Instance::session)
+        let keys = &self.ceremony_keys.as_ref()?.keys;
+        Some(session::session(0, keys.iter().map(|(peer, key)| (*peer, key))))
     }
 
     /// Returns the operators that key generation is waiting for right now.

@@ -31,13 +31,15 @@ pub struct Plan {
     purpose: Purpose,
 }
 
-/// Whether a key ceremony creates a cluster, adds validators to one, or reshares its existing keys.
+/// Whether a key ceremony creates a cluster, adds or removes validators, or reshares its existing keys.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
     /// Generate the keys for a new cluster.
     NewCluster,
     /// Generate keys for additional validators of a running cluster, which keeps its existing shares.
     MoreValidators(Box<OldCluster>),
+    /// Sign a lock that lacks some validators of a running cluster. The others keep their shares.
+    FewerValidators(Box<OldCluster>),
     /// Generate new shares of existing keys.
     Reshare(Box<OldCluster>),
 }
@@ -47,9 +49,9 @@ pub(crate) enum Purpose {
 #[derive(Clone, Debug)]
 pub(crate) struct OldCluster {
     pub(crate) lock: Lock,
-    /// The decoded validator keys from the current lock.
+    /// The decoded validator keys from the current lock, without those of validators that the change removes.
     pub(crate) keys: Vec<ValidatorKeys>,
-    /// This node's old key shares. The list is empty if the node is joining.
+    /// This node's old key shares, in the order of `keys`. The list is empty if the node is joining.
     pub(crate) shares: Vec<SecretKey>,
     /// The signing threshold before the change.
     pub(crate) threshold: u8,
@@ -115,18 +117,20 @@ impl Plan {
         let count = match &self.purpose {
             Purpose::NewCluster => self.definition.validator_count,
             Purpose::MoreValidators(old) => old.new_definition.validator_count - old.keys.len() as u64,
+            Purpose::FewerValidators(_) => 0,
             Purpose::Reshare(old) => old.keys.len() as u64,
         };
         count as u32
     }
 
-    /// Returns the key ceremony's session ID: the current cluster lock's hash in a resharing, and the cluster definition's hash otherwise.
+    /// Returns the key ceremony's session ID: the current cluster lock's hash in a resharing or a removal of validators, and the cluster
+    /// definition's hash otherwise.
     ///
     /// It is included in the hash that operators sign for each broadcast message, which ties the message to this ceremony
     /// (docs/protocol/wire.md 6.3).
     pub fn session(&self) -> Root {
         match &self.purpose {
-            Purpose::Reshare(old) => old.lock.lock_hash,
+            Purpose::FewerValidators(old) | Purpose::Reshare(old) => old.lock.lock_hash,
             _ => self.definition.definition_hash,
         }
     }
@@ -134,8 +138,7 @@ impl Plan {
     /// Returns an ID that ties saved state to this key ceremony. Two changes to the same cluster get different IDs if they produce
     /// different cluster definitions. Two attempts with the same plan get the same ID.
     ///
-    /// The ID is a hash of two values. The first is the current cluster lock's hash in a resharing, and the cluster definition's hash
-    /// otherwise. The second is the hash of the new cluster definition.
+    /// The ID is a hash of two values. The first is [the session](Plan::session), and the second is the hash of the new cluster definition.
     pub fn id(&self) -> Root {
         let parts = [self.session().0, self.new_definition().definition_hash.0].concat();
         Root(hash_bytes(&parts))
@@ -146,20 +149,25 @@ impl Plan {
         self.cluster_to_reshare().is_some()
     }
 
-    /// Whether this is a resharing with a coordinated switch to the new key shares (a *handover*): the operators agree on the last epoch in
-    /// which the old shares may sign.
+    /// Whether the ceremony generates validator keys.
+    pub(crate) fn makes_keys(&self) -> bool {
+        matches!(self.purpose, Purpose::NewCluster | Purpose::MoreValidators(_))
+    }
+
+    /// Whether the nodes switch to the new lock together (a *handover*): the operators agree on the last epoch in which the old lock may
+    /// sign. That applies to a resharing, and to a removal of validators.
     ///
     /// A resharing has no handover if any operator might run Charon, Obol's distributed validator client. In that case, all nodes must be
     /// stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
     pub fn has_handover(&self) -> bool {
-        self.is_reshare() && self.is_phalanx_only()
+        !self.makes_keys() && self.is_phalanx_only()
     }
 
     /// Whether all participants are known to run Phalanx, and not Charon. Always false for a new cluster, whose clients are unknown.
     pub(crate) fn is_phalanx_only(&self) -> bool {
         match &self.purpose {
             Purpose::NewCluster => false,
-            Purpose::MoreValidators(old) | Purpose::Reshare(old) => {
+            Purpose::MoreValidators(old) | Purpose::FewerValidators(old) | Purpose::Reshare(old) => {
                 old.compatibility == Compatibility::PhalanxOnly
             }
         }
@@ -169,7 +177,9 @@ impl Plan {
     pub fn running_lock(&self) -> Option<&Lock> {
         match &self.purpose {
             Purpose::NewCluster => None,
-            Purpose::MoreValidators(old) | Purpose::Reshare(old) => Some(&old.lock),
+            Purpose::MoreValidators(old) | Purpose::FewerValidators(old) | Purpose::Reshare(old) => {
+                Some(&old.lock)
+            }
         }
     }
 
@@ -178,7 +188,7 @@ impl Plan {
     }
 
     /// Returns the existing cluster if this key ceremony replaces its key shares (a resharing). Returns `None` if the ceremony creates a
-    /// cluster or adds validators.
+    /// cluster, or adds or removes validators.
     pub(crate) fn cluster_to_reshare(&self) -> Option<&OldCluster> {
         if let Purpose::Reshare(old) = &self.purpose { Some(old) } else { None }
     }
@@ -197,7 +207,9 @@ impl Plan {
     pub fn new_definition(&self) -> &Definition {
         match &self.purpose {
             Purpose::NewCluster => &self.definition,
-            Purpose::MoreValidators(old) | Purpose::Reshare(old) => &old.new_definition,
+            Purpose::MoreValidators(old) | Purpose::FewerValidators(old) | Purpose::Reshare(old) => {
+                &old.new_definition
+            }
         }
     }
 
@@ -225,10 +237,12 @@ impl Plan {
         self.nodes.contains_key(&peer) && !is_joining
     }
 
-    /// Returns the existing validators' keys if this key ceremony adds validators, which leaves those keys unchanged. Otherwise returns an
-    /// empty list: a new cluster has no keys yet, and a resharing replaces all shares.
+    /// Returns the existing validators' keys that stay unchanged when validators are added or removed. Otherwise returns an empty list:
+    /// a new cluster has no keys yet, and a resharing replaces all shares.
     pub(crate) fn kept_keys(&self) -> Vec<Keys> {
-        let Purpose::MoreValidators(old) = &self.purpose else { return Vec::new() };
+        let (Purpose::MoreValidators(old) | Purpose::FewerValidators(old)) = &self.purpose else {
+            return Vec::new();
+        };
         let keep = |(keys, secret): (&ValidatorKeys, &SecretKey)| Keys {
             group: keys.group,
             shares: keys.shares.clone(),

@@ -56,6 +56,8 @@ pub enum Content {
     /// Adds validators, whose keys a key ceremony generates. Each entry gives a number of new validators, with their fee recipient and
     /// withdrawal address.
     Validators(Vec<NewValidators>),
+    /// Removes the validators at these positions from the lock. The other validators keep their key shares.
+    RemoveValidators(Vec<u32>),
     /// Resharing: new key shares for the same operators.
     NewShares,
     /// Replaces an operator with a new one.
@@ -259,6 +261,12 @@ impl Content {
         }
     }
 
+    /// Returns the public keys of the validators that this change removes from `lock`.
+    pub fn removed_validators(&self, lock: &Lock) -> Vec<GroupKey> {
+        let Content::RemoveValidators(positions) = self else { return Vec::new() };
+        positions.iter().filter_map(|position| key_at(lock, *position)).collect()
+    }
+
     /// Whether the change removes this operator from the cluster.
     pub fn removes(&self, operator: PeerIndex) -> bool {
         match self {
@@ -280,6 +288,9 @@ impl Content {
             | Content::ExitFiles { .. }
             | Content::Builders(_) => return Ok(None),
             Content::Validators(groups) => dkg::Change::AddValidators(new_addresses(groups)?),
+            Content::RemoveValidators(positions) => {
+                dkg::Change::RemoveValidators(positions.iter().map(|position| *position as usize).collect())
+            }
             Content::NewShares => dkg::Change::Reshare,
             Content::ReplaceOperator { leaving, joining } => {
                 dkg::Change::ReplaceOperator { leaving: PeerIndex(*leaving), joining: joining.enr()? }
@@ -388,6 +399,9 @@ impl Content {
     /// Checks that a key ceremony can apply this change to the cluster. Returns the resulting cluster definition, and the operators who
     /// must contribute their key shares. Returns `None` if the change needs no key ceremony.
     fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Rejection> {
+        if let Content::RemoveValidators(positions) = self {
+            check_validator_positions(positions, lock)?;
+        }
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self {
             // A helper is a leaving operator that still takes part in the ceremony.
@@ -406,7 +420,7 @@ impl Content {
     }
 }
 
-/// Checks the validators of a suggested exit or fee change, given as positions in the cluster lock. There must be 1 to `VALIDATORS`
+/// Checks the validators of a suggested exit, removal or fee change, given as positions in the cluster lock. There must be 1 to `VALIDATORS`
 /// positions, all distinct and all in range.
 fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Rejection> {
     if positions.is_empty() || positions.len() > VALIDATORS {

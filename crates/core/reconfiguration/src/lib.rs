@@ -26,6 +26,7 @@ pub mod exits;
 pub mod lifecycle;
 pub mod limits;
 pub mod node_state;
+pub mod removed;
 pub mod share_bundle;
 pub mod start;
 pub mod switch;

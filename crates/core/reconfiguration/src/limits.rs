@@ -19,7 +19,7 @@ pub const AFTER_EXPIRY_S: u64 = 86_400;
 /// then keeps the change for one more day, so that operators can see the outcome.
 pub const PER_AUTHOR: usize = 32;
 
-/// The maximum number of validators in one operator's request to exit validators, or to change their fee recipient or gas limit.
+/// The maximum number of validators in one operator's request to exit or remove validators, or to change their fee recipient or gas limit.
 pub const VALIDATORS: usize = 10_000;
 
 /// The maximum number of fee groups in one cluster change. A fee group is a list of validators that get the same fee recipient and gas

@@ -26,8 +26,9 @@ const MOST_KEYS: usize = 16;
 
 /// Identifies a cluster lock, and gives its place in the cluster's sequence of locks.
 ///
-/// Every new lock either replaces the key shares or adds validators. So of two locks, the newer one is the lock whose key shares started
-/// signing later. If both started in the same epoch, the newer lock is the one with more validators.
+/// Every new lock either replaces the key shares or adds validators. A removal of validators counts as replacing the shares. So of two
+/// locks, the newer one is the lock whose key shares started signing later. If both started in the same epoch, the newer lock is the one
+/// with more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     /// The hash of the cluster lock. A *generation* is one lock in a cluster's history, since each change of its operators, key shares or
@@ -67,7 +68,6 @@ impl Generation {
     /// - If both locks have the same shares, `self` is newer only if it adds validators. `present_expiry` must also be `None`, because
     ///   otherwise `self` is outdated too.
     /// - If the shares differ, the shares of `self` must start signing later than those of `present` did, and after `present_expiry`.
-    ///   `self` must not have fewer validators.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -79,7 +79,7 @@ impl Generation {
         let are_shares_newer = self.last_old_epoch > present.last_old_epoch;
         // The key shares of `self` must start to sign only after the present shares expire. Skip this check if that expiry is unknown.
         let is_free_of_overlap = present_expiry.is_none_or(|expiry| self.last_old_epoch >= Some(expiry));
-        self.validators >= present.validators && are_shares_newer && is_free_of_overlap
+        are_shares_newer && is_free_of_overlap
     }
 
     /// Chooses which encrypted copy of its key shares a restored node should fetch from a peer. `self` describes the backup's cluster lock,

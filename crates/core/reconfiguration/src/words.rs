@@ -20,6 +20,7 @@ impl Content {
                 let added: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
                 format!("add {}", count(added, "validator"))
             }
+            Content::RemoveValidators(positions) => format!("remove {}", count(positions.len(), "validator")),
             Content::NewShares => "reshare the validator keys".to_owned(),
             Content::ReplaceOperator { leaving, .. } => format!("replace {}", OperatorName::at(*leaving)),
             Content::AddOperators(joining) => format!("add {}", count(joining.len(), "operator")),

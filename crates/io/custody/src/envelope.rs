@@ -5,14 +5,15 @@
 //! An envelope has three parts: a 4-byte length, a ciphertext of that length in the format of the `age` library, and zero padding. The
 //! padding makes the total a multiple of a signature's length.
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 
 use age::pq::{Identity, Recipient};
 use age::secrecy::ExposeSecret;
 use eth::SignatureBytes;
 use zeroize::Zeroizing;
 
-/// The secret key that decrypts *envelopes*. An envelope holds partial signatures that are encrypted for one operator.
+/// The secret key that decrypts *envelopes*. An envelope holds partial signatures that are encrypted for one operator. A
+/// [`ShareExport`](crate::ShareExport) is encrypted to the same kind of key.
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {
@@ -33,19 +34,20 @@ impl EnvelopeKey {
         self.0.to_public().to_string()
     }
 
+    /// Whether `text` is a public key, as [`EnvelopeKey::recipient`] returns it.
+    pub fn is_recipient(text: &str) -> bool {
+        text.parse::<Recipient>().is_ok()
+    }
+
     /// Encrypts partial exit signatures to the public key `recipient`, so that only that key's owner can assemble the signed exits. Returns
     /// `None` if `recipient` is not a valid public key.
     ///
     /// The result, an *envelope*, is the ciphertext cut into signature-sized pieces. The pieces are not valid signatures. They have that
     /// type so that the nodes can relay an envelope like a list of signatures.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
-        let recipient: Recipient = recipient.parse().ok()?;
-        let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;
-        let mut writer = encryptor.wrap_output(Vec::new()).ok()?;
-        for signature in signatures {
-            writer.write_all(&signature.0).ok()?;
-        }
-        let ciphertext = writer.finish().ok()?;
+        let ciphertext = encrypt(recipient, |writer| {
+            signatures.iter().try_for_each(|signature| writer.write_all(&signature.0))
+        })?;
         // Put the length in front of the ciphertext, and pad with zeros to a whole number of pieces.
         let length = u32::try_from(ciphertext.len()).ok()?;
         let mut bytes = [&length.to_be_bytes(), &ciphertext[..]].concat();
@@ -61,12 +63,32 @@ impl EnvelopeKey {
         let bytes: Vec<u8> = envelope.iter().flat_map(|chunk| chunk.0).collect();
         let (length, rest) = bytes.split_first_chunk()?;
         let encrypted = rest.get(..u32::from_be_bytes(*length) as usize)?;
-        let decryptor = age::Decryptor::new_buffered(encrypted).ok()?;
-        let mut plain = Vec::new();
-        let mut reader = decryptor.decrypt(std::iter::once(&self.0 as _)).ok()?;
-        reader.read_to_end(&mut plain).ok()?;
-        Some(signatures_in(&plain))
+        Some(signatures_in(&self.decrypt(encrypted)?))
     }
+
+    /// Returns `None` if the ciphertext is damaged or was encrypted to another key.
+    pub(crate) fn decrypt(&self, ciphertext: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        let decryptor = age::Decryptor::new_buffered(ciphertext).ok()?;
+        let mut reader = decryptor.decrypt(std::iter::once(&self.0 as _)).ok()?;
+
+        // A reallocation would leave a copy in memory.
+        let mut plain = Zeroizing::new(Vec::with_capacity(ciphertext.len()));
+        reader.read_to_end(&mut plain).ok()?;
+        Some(plain)
+    }
+}
+
+/// Encrypts what `write` writes. Returns `None` if `recipient` is not a valid public key.
+pub(crate) fn encrypt(
+    recipient: &str,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Option<Vec<u8>> {
+    let recipient: Recipient = recipient.parse().ok()?;
+    let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;
+
+    let mut writer = encryptor.wrap_output(Vec::new()).ok()?;
+    write(&mut writer).ok()?;
+    writer.finish().ok()
 }
 
 fn signatures_in(bytes: &[u8]) -> Vec<SignatureBytes> {

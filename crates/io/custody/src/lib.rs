@@ -52,6 +52,7 @@ mod order;
 mod owner;
 mod permit;
 pub mod request;
+mod share_export;
 mod shares;
 mod signer_error;
 
@@ -74,5 +75,6 @@ pub use node_shares::{NodeShares, RecoverySecret};
 pub use order::{Message, NeedsAuthorization, NumberedSignature, OrderedMessage, Signer, SigningOrder};
 pub use owner::Custody;
 pub use permit::{LedgerStore, SigningPermit};
+pub use share_export::{CombinedKeys, ExportError, ShareExport, combine_exports};
 pub use shares::{SecretShare, ShareDirectory, share_keys};
 pub use signer_error::SignerError;

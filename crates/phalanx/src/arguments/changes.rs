@@ -67,6 +67,21 @@ pub(crate) enum Suggest {
         #[command(flatten)]
         common: SuggestFlags,
     },
+    /// Remove validators from the cluster. This does not exit them
+    ///
+    /// A validator that has not exited will miss its duties until it exits or runs elsewhere. Each node keeps its key share for `phalanx
+    /// exit sign` and `phalanx keys export`.
+    #[command(group = clap::ArgGroup::new("wanted").required(true))]
+    RemoveValidators {
+        /// Validator public keys or indices
+        #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',', group = "wanted")]
+        validators: Vec<Named>,
+        /// Remove all validators whose stake has been withdrawn
+        #[arg(long, group = "wanted")]
+        withdrawn: bool,
+        #[command(flatten)]
+        common: SuggestFlags,
+    },
     /// Reshare: generate new key shares for the same operators, for example after a leak
     NewShares(SuggestFlags),
     /// Replace an operator

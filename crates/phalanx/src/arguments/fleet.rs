@@ -154,6 +154,18 @@ pub(crate) enum FleetSuggest {
         #[command(flatten)]
         consent: FleetConsent,
     },
+    /// Remove validators from their clusters. This does not exit them
+    #[command(group = clap::ArgGroup::new("wanted").required(true))]
+    RemoveValidators {
+        /// Validator public keys, from any of the selected clusters
+        #[arg(long, value_name = "KEY", value_parser = super::values::validator_key, value_delimiter = ',', group = "wanted")]
+        validators: Vec<eth::PublicKeyBytes>,
+        /// Remove all validators whose stake has been withdrawn
+        #[arg(long, group = "wanted")]
+        withdrawn: bool,
+        #[command(flatten)]
+        consent: FleetConsent,
+    },
     /// Reshare: generate new key shares for the same operators
     NewShares(FleetConsent),
     /// Replace an operator

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use eth::PublicKeyBytes;
 
 use super::NodeFiles;
-use super::values::PathToWrite;
+use super::values::{PathToWrite, validator_key};
 
-/// The commands that change how keystores are protected, or delete former ones.
+/// The commands that change how keystores are protected, or handle those that the cluster no longer uses.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Keys {
     /// Encrypt the keystores with a single passphrase, or change the passphrase
@@ -22,6 +23,57 @@ pub(crate) enum Keys {
     /// A running node does this automatically once all operators are signing with their new key shares and have backed them up. Use this
     /// command if you have left the cluster, or do not want to wait.
     DropFormer(KeysDropFormer),
+    /// List the removed validators whose key shares this node still has
+    ListRemoved {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        node: NodeFiles,
+    },
+    /// Delete the key shares of removed validators
+    DropRemoved(RemovedValidators),
+    /// Create the key pair with which you receive removed validators from a cluster
+    ///
+    /// Writes the secret key to FILE, and the public key to FILE.pub. Send FILE.pub to the operators for `phalanx keys export`.
+    NewRecipient {
+        /// Output file for the secret key (must not exist)
+        #[arg(value_name = "FILE")]
+        file: PathToWrite,
+    },
+    /// Export the key shares of removed validators, encrypted for their new holder
+    ///
+    /// With the exports of a threshold of operators, the recipient reconstructs the full keys using `phalanx combine`.
+    Export(KeysExport),
+}
+
+/// The removed validators that a command is about.
+#[derive(Debug, Args)]
+pub(crate) struct RemovedValidators {
+    /// Validator public keys, as shown by `phalanx keys list-removed`
+    #[arg(long, value_name = "KEY", value_parser = validator_key, value_delimiter = ',', required = true)]
+    pub(crate) validators: Vec<PublicKeyBytes>,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+}
+
+/// Flags of `phalanx keys export`.
+#[derive(Debug, Args)]
+pub(crate) struct KeysExport {
+    /// Output file (must not exist)
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathToWrite,
+    /// The recipient's public key, from `phalanx keys new-recipient`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) recipient_file: PathBuf,
+    /// File containing the keystore passphrase
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) validator_keys_password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) removed: RemovedValidators,
 }
 
 /// Flags of `phalanx keys encrypt`.

@@ -85,8 +85,8 @@ pub(crate) struct SlashingShow {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingResume {
-    /// Confirm that no operator has a cluster lock with newer key shares. If one does, old and new key shares will sign at the same time
-    /// and the validators will be slashed
+    /// Confirm that no operator has a cluster lock with newer key shares or with validators removed. If one does, both locks will sign
+    /// at the same time and the validators will be slashed
     #[arg(long)]
     pub(crate) no_new_shares: bool,
     /// Indices of the slashed validators, or `all`. Confirms that you have stopped whatever else was signing with their keys

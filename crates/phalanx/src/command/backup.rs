@@ -188,8 +188,8 @@ fn warn_of_expiry(backup: &backup::Backup) {
         && !backup.has_next_lock()
     {
         eprintln!(
-            "warning: the cluster has reshared its keys, and the key shares in this backup expire after epoch {}. From then on you \
-             need a backup of the new key shares",
+            "warning: the cluster has reshared its keys or removed validators, and the key shares in this backup expire after epoch {}. \
+             From then on you need a backup of the new key shares",
             promise.last_epoch
         );
     }

@@ -15,6 +15,7 @@ mod invite;
 mod list;
 pub(super) mod nicknames;
 mod pending_changes;
+mod removal;
 mod screen;
 mod suggest;
 mod suggested_exits;
@@ -27,7 +28,7 @@ pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::{Draft, draft, keeps_the_builders};
+pub(super) use suggest::{Draft, draft, draft_removal, keeps_the_builders};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::ConsentFlags;
@@ -45,6 +46,7 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
         | Suggest::Builders { common, .. }
         | Suggest::Exit { common, .. }
         | Suggest::Validators { common, .. }
+        | Suggest::RemoveValidators { common, .. }
         | Suggest::NewShares(common)
         | Suggest::RemoveOperator { common, .. } => match draft(arguments)? {
             Draft::Approve(suggestion) => {

@@ -1,4 +1,5 @@
-//! `phalanx combine`: reconstructs the validators' whole keys from key shares, to dissolve a cluster.
+//! `phalanx combine`: reconstructs the validators' whole keys from key shares, to dissolve a cluster or to take over validators that it
+//! has removed.
 
 mod history;
 
@@ -10,21 +11,30 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use bls::{SecretKey, ShareIndex};
 use cluster::{Artefact, GroupKey, Lock, Validator};
+use custody::{CombinedKeys, EnvelopeKey, Passphrase, ShareExport};
 use error_help::Explanation;
 use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 
 use crate::arguments::Combine;
+use crate::errors::Help;
 use crate::{passphrase, signals, terminal};
 
 /// The secret shares of one validator.
 type Shares = BTreeMap<ShareIndex, SecretKey>;
+
+/// Enough for 10,000 validators of a cluster with 50 operators.
+const MAX_EXPORT_BYTES: usize = 64 << 20;
 
 const LEAVE_IT_OUT: &str = "Remove it, or list only the other nodes with --node-dir";
 
 /// Runs `phalanx combine`, which reconstructs the validators' full private keys from the key shares of at least a threshold of nodes.
 pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     directory::require_free(&arguments.output_dir)?;
+    if let Some(key_file) = &arguments.recipient_key_file {
+        return from_exports(arguments, key_file);
+    }
+
     let nodes = node_directories(arguments)?;
     let lock = common_lock(&nodes)?;
     warn_of_risks(&lock);
@@ -48,6 +58,42 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     let is_stopped = signals::stop_flag()?;
     directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
     print_result(&arguments.output_dir, keys.len(), &past_signing)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reconstructs the keys of removed validators from the operators' files in `--share-file`.
+fn from_exports(arguments: &Combine, key_file: &Path) -> anyhow::Result<ExitCode> {
+    let key = EnvelopeKey::parse(Passphrase::read(key_file)?.expose())
+        .with_context(|| format!("{} does not contain a recipient's secret key", key_file.display()))
+        .help("Use the file from `phalanx keys new-recipient`, not its .pub file")?;
+
+    let mut exports = Vec::new();
+    for file in &arguments.share_file {
+        let help = "Ask the operator for the file from `phalanx keys export`";
+        let sealed = cluster_files::read("the export", file, help, MAX_EXPORT_BYTES)?;
+        exports.push((file.as_path(), ShareExport::open(file, &sealed, &key)?));
+    }
+    let CombinedKeys { keys, history } = custody::combine_exports(&exports)?;
+
+    let validators = cluster::words::count(keys.len(), "validator");
+    let listed: String = history.data.iter().map(|validator| format!("\n  {}", validator.pubkey)).collect();
+    eprintln!(
+        "These exports give the full keys for {validators}:{listed}\nWARNING: anyone who gets the keys can exit the validators or get \
+         them slashed. Run each key in one validator client only."
+    );
+    if !arguments.yes {
+        terminal::confirm("Write the full validator keys?", "combine")?;
+    }
+
+    let passphrase = arguments.keystores.passphrase()?;
+    let files = [history_file(&history)];
+    directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &*signals::stop_flag()?)?;
+    terminal::say(&format!(
+        "Wrote the full keys for {validators} to {}\n{} covers everything that the cluster has signed for them (EIP-3076). Import it \
+         before you sign anything with these keys. The cluster can keep running.",
+        arguments.output_dir.display(),
+        names::SIGNING_HISTORY
+    ))?;
     Ok(ExitCode::SUCCESS)
 }
 

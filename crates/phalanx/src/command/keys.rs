@@ -1,6 +1,8 @@
-//! `phalanx keys`: changes how keystores are protected, and deletes the keystores of old key shares.
+//! `phalanx keys`: changes how keystores are protected, and handles old key shares and those of removed validators.
 
+mod export;
 mod old_shares;
+mod removed;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -21,6 +23,10 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
         Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt), settings),
         Keys::PasswordFiles(place) => protect(place, None, settings),
         Keys::DropFormer(arguments) => old_shares::drop(arguments),
+        Keys::ListRemoved { json, node } => removed::list(node, *json),
+        Keys::DropRemoved(arguments) => removed::drop(arguments),
+        Keys::NewRecipient { file } => export::new_recipient(file),
+        Keys::Export(arguments) => export::export(arguments),
     }
 }
 

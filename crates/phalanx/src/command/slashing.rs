@@ -167,7 +167,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     if is_new {
         eprintln!(
             "warning: a new slashing protection database has no record of earlier cluster changes. If the cluster has reshared its \
-             keys or changed operators, do not start this node with the previous cluster lock: the old key shares have expired"
+             keys, changed operators or removed validators, do not start this node with the previous cluster lock: it has expired"
         );
     }
     let made = if is_new { " (newly created)" } else { "" };

@@ -204,10 +204,10 @@ fn every_command_of_a_node_knows_its_last_start() {
         "completions",
         "manual",
     ];
-    let of_definitions = ["cluster sign", "cluster typed-data", "cluster merge"];
+    let of_other_files = ["cluster sign", "cluster typed-data", "cluster merge", "keys new-recipient"];
     for (command, _) in commands() {
         if command.split(' ').next().is_some_and(|first| without_node.contains(&first))
-            || of_definitions.contains(&&*command)
+            || of_other_files.contains(&&*command)
         {
             continue;
         }

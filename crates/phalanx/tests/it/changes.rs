@@ -5,6 +5,7 @@ mod approvals;
 mod builders;
 mod consequences;
 mod newcomers;
+mod removals;
 mod reruns;
 
 use std::fs;

@@ -131,6 +131,7 @@ fn the_command_is_split_into_arguments_and_never_evaluated() {
     assert!(!package.at("made").exists());
 
     assert_eq!(package.calls("COMMAND", "deposit check"), ["deposit|check|"]);
+    assert_eq!(package.calls("COMMAND", "keys export a.shares"), ["keys|export|a.shares|"]);
     assert_eq!(package.calls("COMMAND", "status --dismiss"), ["status|--dismiss|"]);
 }
 

@@ -303,11 +303,13 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
 async fn require_ledger(options: &Options) -> Result<(), Error> {
     let Some(ledger) = &options.ledger else { return Ok(()) };
     let plan = &options.plan;
-    if !plan.is_reshare() {
-        ledger.require_unchanged().await?;
-    } else if plan.has_handover() && !options.journal_file.exists() {
+    if plan.has_handover() {
         // With a journal, the ledger may have made its promise already.
-        ledger.signed_up_to().await?;
+        if !options.journal_file.exists() {
+            ledger.signed_up_to().await?;
+        }
+    } else if !plan.is_reshare() {
+        ledger.require_unchanged().await?;
     }
     Ok(())
 }

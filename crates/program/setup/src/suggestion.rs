@@ -81,6 +81,15 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
             warnings.extend(burn::validator_warnings(chain, &new_addresses(groups)));
             warnings.extend(unknown_withdrawal_addresses(lock, groups));
         }
+        Content::RemoveValidators(positions) => {
+            let keys: Vec<String> = positions.iter().map(|position| short_key(lock, *position)).collect();
+            lines.push(format!("these validators will leave the cluster: {}", keys.join(", ")));
+            warnings.push(format!(
+                "the cluster stops signing for them about {} epochs after the last approval. Any that has not exited will MISS ITS \
+                 DUTIES until it exits or runs elsewhere",
+                dkg::NOTICE_EPOCHS
+            ));
+        }
         Content::NewShares
         | Content::ReplaceOperator { .. }
         | Content::AddOperators(_)

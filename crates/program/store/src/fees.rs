@@ -262,7 +262,10 @@ pub fn effective(
     for registration in registrations {
         let key = GroupKey(registration.message.pubkey);
         let Some(lock_registration) = lock_registrations.get(&key) else {
-            effective.problems.push(format!("{key} is not a validator in this cluster"));
+            // The overrides file keeps the registrations of removed validators.
+            if lock.definition.removals() == 0 {
+                effective.problems.push(format!("{key} is not a validator in this cluster"));
+            }
             continue;
         };
         let is_superseded_by_lock = registration.message.timestamp <= lock_registration.timestamp;

@@ -17,6 +17,7 @@
 
 mod keystore_index;
 mod old_shares;
+mod removed_shares;
 mod switch;
 
 use std::collections::BTreeSet;
@@ -34,6 +35,7 @@ use serde::{Deserialize, Serialize};
 
 use self::keystore_index::KeystoreIndex;
 pub use self::old_shares::OldShares;
+pub use self::removed_shares::RemovedShares;
 use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;

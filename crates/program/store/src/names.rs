@@ -89,6 +89,9 @@ table! {
     /// every operator has working, backed-up new key shares.
     pub PREVIOUS_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
+    /// The directory with the key shares of validators that were removed from the cluster. Only the operator deletes them.
+    pub REMOVED_VALIDATORS = "removed-validators":
+        place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Replaced, access: Closed;
     /// The operators' signed statements that a cluster lock has been replaced by a newer one. They prove to a node that still uses the old
     /// lock that it is outdated.
     pub REPLACEMENT_PROOFS = "lock-ends.json":

@@ -104,7 +104,7 @@ impl SecretFiles {
             secrets.extend(self.passphrase.clone());
             secrets.extend(self.shares.iter().filter(is_loaded).map(|file| file.path.clone()));
             secrets.extend(
-                [names::NEXT, names::PREVIOUS_LOCKS, names::NAMED_FILES]
+                [names::NEXT, names::PREVIOUS_LOCKS, names::REMOVED_VALIDATORS, names::NAMED_FILES]
                     .into_iter()
                     .filter_map(unless_linked),
             );

@@ -1,4 +1,4 @@
-//! Ceremonies that give a running cluster new shares.
+//! Ceremonies that give a running cluster new shares, or remove a validator.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -28,6 +28,8 @@ struct Scenario {
 enum ChangeKind {
     /// The same operators get new shares.
     Reshare,
+    /// The cluster removes the validator at this position, which is one of two.
+    RemoveValidator(usize),
     /// Another operator replaces this one.
     Replace(u8),
     /// One operator joins.
@@ -52,6 +54,7 @@ impl Scenario {
         let mut nodes = [3, 4, 4, 4, 4, 5][random.below(6)];
         let one = random.below(nodes.into()) as u8;
         let what = match random.below(6) {
+            0 if one % 2 == 1 => ChangeKind::RemoveValidator(usize::from(one / 2)),
             0 => ChangeKind::Reshare,
             1 | 2 => ChangeKind::Replace(one),
             3 => ChangeKind::Add,
@@ -60,8 +63,8 @@ impl Scenario {
         if matches!(what, ChangeKind::Remove { .. }) {
             nodes = nodes.max(4);
         }
-        // Charon does not raise the threshold when operators join.
-        let is_mixed = random.one_in(8) && what != ChangeKind::Add;
+        // Charon does not raise the threshold when operators join, and cannot remove validators.
+        let is_mixed = random.one_in(8) && !matches!(what, ChangeKind::Add | ChangeKind::RemoveValidator(_));
         Scenario { nodes, what, is_mixed }
     }
 
@@ -73,10 +76,12 @@ impl Scenario {
     }
 
     fn prepare(self) -> Participants {
-        let running = cluster(self.nodes, 1);
+        let validators = if matches!(self.what, ChangeKind::RemoveValidator(_)) { 2 } else { 1 };
+        let running = cluster(self.nodes, validators);
         let record = Enr::new(&new_operator(1), None, None);
         let (change, joining) = match self.what {
             ChangeKind::Reshare => (Change::Reshare, None),
+            ChangeKind::RemoveValidator(position) => (Change::RemoveValidators([position].into()), None),
             ChangeKind::Replace(leaving) => {
                 let leaving = PeerIndex(leaving);
                 (Change::ReplaceOperator { leaving, joining: record }, Some(leaving))

@@ -43,26 +43,33 @@ impl World {
         let newcomer = self.machines.iter().map(|machine| machine.disk.operator + 1).max().unwrap_or(0);
         let (mut operators, place) = (before.clone(), self.random.below(before.len()));
         let mut last_epoch = Some(Epoch(self.epoch.0 + 2));
+        let mut validators = self.locks[present].validators.clone();
         match self.random.below(7) {
             // One operator of two has too few shares for a ceremony.
             0 | 1 if operators.len() > 2 => operators[place] = newcomer,
             // Of three operators none may lie.
             2 | 3 if operators.len() > if self.liar.is_some() { 4 } else { 2 } => _ = operators.remove(place),
             2..=4 => operators.push(newcomer),
-            5 => last_epoch = None,
+            5 => {
+                last_epoch = None;
+                validators.insert(self.locks[0].validators.len() + next);
+            }
+            _ if validators.len() > 1 && place > 0 => _ = validators.pop_first(),
             _ => {}
         }
         let staying: Vec<usize> =
             operators.iter().copied().filter(|operator| *operator != newcomer).collect();
         let Some(machines) = self.ready(&staying).filter(|_| next <= MOST_LOCKS) else { return Vec::new() };
+        self.counts.removals += u64::from(validators.len() < generation.validators);
+        let generation = Generation { validators: validators.len(), ..generation };
         let generation = match last_epoch {
-            None => Generation { lock: hash(next), validators: generation.validators + 1, ..generation },
+            None => Generation { lock: hash(next), ..generation },
             last_old_epoch => {
                 Generation { lock: hash(next), shares: hash(next), last_old_epoch, ..generation }
             }
         };
         self.note(format!(
-            "lock {next} has the operators {operators:?}, and the old shares end with {last_epoch:?}"
+            "lock {next} has the operators {operators:?} and the validators {validators:?}, and the old shares end with {last_epoch:?}"
         ));
         let is_leaver = |machine: &&mut Machine| {
             machine.disk.lock == present && !operators.contains(&machine.disk.operator)
@@ -73,7 +80,7 @@ impl World {
             .filter(is_leaver)
             .for_each(|leaver| leaver.disk.leaves_after = last_epoch.filter(|_| reads_pool));
         let removal = self.removal(present, &operators);
-        let mut lock = Lock::new(generation, operators);
+        let mut lock = Lock::new(generation, operators, validators);
         lock.id = removal.as_ref().map_or(lock.id, SignedMessage::id);
         if lock.operators.contains(&newcomer) {
             let mut disk = Disk::new(newcomer, next, lock.new_ledger());

@@ -42,7 +42,15 @@ impl World {
         if trusts_ledger && !may_trust {
             self.broken.get_or_insert(Invariant::TrustIsEarned);
         }
-        self.machines[at].disk.past.used.insert(shares);
+
+        let validators = &self.locks[disk.lock].validators;
+        if disk.past.validators.difference(validators).any(|removed| !disk.removed.contains_key(removed)) {
+            self.broken.get_or_insert(Invariant::RemovedSharesAreKept);
+        }
+
+        let past = &mut self.machines[at].disk.past;
+        past.used.insert(shares);
+        past.validators.extend(validators);
     }
 
     /// Whether this machine's key shares have expired, and the nodes that it can reach are able to inform it.
@@ -135,9 +143,21 @@ impl World {
             disk.signer.promised().is_none_or(|last| ends.any(|end| end == last))
         };
         require(self.honest().all(is_true), Invariant::TrueReplacement)?;
+        self.check_exports()?;
+
+        let staying = &self.paid & &self.locks[self.latest()].validators;
         let mut paid =
-            (0..self.locks.len()).rev().filter(|lock| self.generation(*lock).validators >= self.paid);
+            (0..self.locks.len()).rev().filter(|lock| self.locks[*lock].validators.is_superset(&staying));
         require(paid.any(|lock| self.has_threshold(lock)), Invariant::KeysExist)
+    }
+
+    /// No threshold has attested in this epoch for a validator of which an honest operator has exported a share.
+    fn check_exports(&self) -> Result<(), Invariant> {
+        let is_attesting = |shares| self.attesting.contains(&shares) && !self.revived.contains(&shares);
+        let attesting = self.locks.iter().filter(|lock| is_attesting(lock.own.generation.shares));
+
+        let mut validators = attesting.flat_map(|lock| &lock.validators);
+        require(validators.all(|validator| !self.exporters.contains_key(validator)), Invariant::ExportIsSafe)
     }
 
     /// Call it before a node switches or a machine moves.

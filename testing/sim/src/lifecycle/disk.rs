@@ -59,6 +59,8 @@ pub(super) struct Disk {
     pub(super) archived_next: Option<NextDirectory>,
     /// The previous locks whose key shares the node still keeps, each with its last epoch.
     pub(super) old_shares: BTreeMap<usize, Epoch>,
+    /// The removed validators whose key shares the node keeps, each with its last epoch.
+    pub(super) removed: BTreeMap<usize, Epoch>,
     /// By operator and lock. Their content has the numbers of the backups that open them, in place of an encryption.
     pub(super) share_bundles: BTreeMap<(usize, usize), ShareBundle>,
     /// A recipient is the number of a backup.
@@ -95,6 +97,8 @@ pub(super) struct Past {
     pub(super) braked: BTreeSet<ValidatorIndex>,
     /// The key shares with which a process has run.
     pub(super) used: BTreeSet<Root>,
+    /// The validators of all locks with which a process has run.
+    pub(super) validators: BTreeSet<usize>,
     /// Whether the ledger began after Charon or comes from a backup, and the node has not yet caught up with its peers.
     pub(super) lacks_signatures: bool,
     /// Whether the disk is a snapshot that was put back without `phalanx restore`.
@@ -116,6 +120,7 @@ impl Disk {
             next: None,
             archived_next: None,
             old_shares: BTreeMap::new(),
+            removed: BTreeMap::new(),
             share_bundles: BTreeMap::new(),
             recovery_keys: RecoveryKeys::default(),
             secret: None,

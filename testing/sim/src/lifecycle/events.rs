@@ -115,7 +115,7 @@ impl World {
         let has_backup =
             |operator: &usize| self.backups_of(*operator).any(|(_, backup)| self.has_shares(backup, latest));
         if self.locks[latest].operators.iter().all(has_backup) {
-            self.paid = self.generation(latest).validators;
+            self.paid = self.locks[latest].validators.clone();
         }
         self.note(format!("operator {operator} makes backup {number} with lock {latest}"));
     }

@@ -16,6 +16,11 @@ pub enum Invariant {
     TrueReplacement,
     /// Of some lock with all paid validators, a threshold of shares can be had. They are enough for an exit.
     KeysExist,
+    /// A node keeps its key share of each validator that it has run and that its lock no longer lists.
+    RemovedSharesAreKept,
+    /// Once an honest operator has exported its share of a validator, the cluster attests no more for it. The exported history covers the
+    /// validator's last epoch.
+    ExportIsSafe,
     /// As many operators have signed a published exit as each of them expected, and the publishing one has not dropped it.
     ExitHasConsent,
     /// A node whose brake has engaged attests only after its operator's release, also after a restart.

@@ -165,6 +165,12 @@ impl World {
                 disk.are_keys_watched = true;
             }
             Operation::BringKeystores => disk.keystores_of = next.lock,
+            Operation::KeepRemovedShares(_) if self.flaw == Some(Flaw::DropsRemovedShares) => {}
+            Operation::KeepRemovedShares(last) => {
+                let removed =
+                    self.locks[next.previous].validators.difference(&self.locks[next.lock].validators);
+                disk.removed.extend(removed.map(|validator| (*validator, last)));
+            }
             Operation::ArchiveKeystores => {
                 disk.old_shares.extend(last_epoch.map(|last| (next.previous, last)))
             }

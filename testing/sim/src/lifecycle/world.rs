@@ -41,6 +41,10 @@ pub enum Flaw {
     KeepsNoteOfUnusedShares,
     /// The switch does not declare the signing history.
     DeclaresNoHistory,
+    /// The switch treats the key shares of removed validators like replaced ones.
+    DropsRemovedShares,
+    /// An operator exports the share of a removed validator as soon as the ceremony has made the next lock.
+    ExportsEarly,
 }
 
 /// How often the cases of interest came up.
@@ -48,6 +52,10 @@ pub enum Flaw {
 pub struct Counts {
     /// Changes of the lock.
     pub changes: u64,
+    /// Changes that remove a validator.
+    pub removals: u64,
+    /// Removed validators whose shares a threshold of operators have exported.
+    pub handed_over: u64,
     /// Restored backups.
     pub restores: u64,
     /// Snapshots that were rolled back, or have booted beside the operator's present machine.
@@ -74,17 +82,19 @@ pub struct Counts {
 pub(super) struct Lock {
     pub(super) own: OwnLock,
     pub(super) operators: Vec<usize>,
+    pub(super) validators: BTreeSet<usize>,
     /// The change that has made it.
     pub(super) id: Id,
 }
 
 impl Lock {
-    pub(super) fn new(generation: Generation, operators: Vec<usize>) -> Lock {
+    pub(super) fn new(generation: Generation, operators: Vec<usize>, validators: BTreeSet<usize>) -> Lock {
         let nodes = operators.iter().map(|operator| KEYS[*operator].1).collect();
         let summary = LockSummary { hash: generation.lock, shares: generation.shares, nodes };
         Lock {
             own: OwnLock { summary, generation, threshold: (2 * operators.len() as u64).div_ceil(3) },
             operators,
+            validators,
             id: Id(generation.lock),
         }
     }
@@ -186,7 +196,9 @@ pub(super) struct World {
     /// Whether the chain has seen a sign of life in each epoch.
     pub(super) live: BTreeMap<Epoch, bool>,
     /// The validators that are paid, which happens when all operators have a backup of them.
-    pub(super) paid: usize,
+    pub(super) paid: BTreeSet<usize>,
+    /// For each removed validator, the operators that have exported their share.
+    pub(super) exporters: BTreeMap<usize, BTreeSet<usize>>,
     /// The shares of which a threshold has signed in the last epoch.
     pub(super) attesting: BTreeSet<Root>,
     /// Ended shares that are in use again in one of the manual's two cases: all their operators have appeared with them to a restored node,
@@ -220,8 +232,8 @@ impl World {
     pub(super) fn new(seed: u64, flaw: Option<Flaw>) -> World {
         let mut random = Random::new(seed);
         let operators = [2, 3, 3, 3, 4, 4, 4, 4, 4, 7][random.below(10)];
-        let generation = Generation { lock: hash(0), shares: hash(0), last_old_epoch: None, validators: 1 };
-        let first = Lock::new(generation, (0..operators).collect());
+        let generation = Generation { lock: hash(0), shares: hash(0), last_old_epoch: None, validators: 3 };
+        let first = Lock::new(generation, (0..operators).collect(), [0, 1, 2].into());
         let genesis = Genesis {
             genesis_time: 0,
             genesis_validators_root: Root::ZERO,
@@ -261,7 +273,8 @@ impl World {
             slashed: BTreeMap::new(),
             partial_exits: BTreeMap::new(),
             live: BTreeMap::new(),
-            paid: 0,
+            paid: BTreeSet::new(),
+            exporters: BTreeMap::new(),
             attesting: BTreeSet::new(),
             revived: BTreeSet::new(),
             is_quiet: false,

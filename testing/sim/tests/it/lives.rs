@@ -13,6 +13,7 @@ fn clusters_live_through_changes_and_restores() {
             .map(|outcome| outcome.counts)
             .any(|it| it.changes > 2 && it.share_bundles > 0 && it.replacements > 0 && it.deletions > 0)
     );
+    assert!(outcomes.iter().any(|outcome| outcome.counts.handed_over > 0 && outcome.counts.restores > 0));
     assert_eq!(run(7, None), outcomes[7]);
 }
 
@@ -49,6 +50,8 @@ fn worlds_detect_each_missing_rule() {
         (Flaw::IgnoresOtherShares, Invariant::WarnedNodeStops, 159),
         (Flaw::KeepsNoteOfUnusedShares, Invariant::TrustIsEarned, 12),
         (Flaw::DeclaresNoHistory, Invariant::SwitchIsWhole, 49),
+        (Flaw::DropsRemovedShares, Invariant::RemovedSharesAreKept, 0),
+        (Flaw::ExportsEarly, Invariant::ExportIsSafe, 0),
     ] {
         let seed = (first..first + 1_000).find(|seed| run(*seed, Some(flaw)).broken == Some(invariant));
         assert_eq!(seed.map(|seed| run(seed, None).broken), Some(None), "{flaw:?}");

@@ -1,6 +1,8 @@
 //! The cluster lock under construction. It first collects the signed deposits and registrations, and then the signatures of the lock
 //! itself.
 
+use std::collections::BTreeSet;
+
 use bls::GroupSignature;
 use cluster::{ActivationMessages, BatchContext, Check, Lock, Sequential, ShareKey, Validator};
 use eth::{PublicKeyBytes, Root, SignatureBytes, SignedValidatorRegistration};
@@ -106,6 +108,7 @@ impl LockDraft {
             Purpose::MoreValidators(old) => {
                 old.lock.validators.iter().cloned().chain(self.new_validators(plan)).collect()
             }
+            Purpose::FewerValidators(old) => self.staying(old),
             Purpose::Reshare(old) => self.reshared(old),
         };
         let lock =
@@ -139,6 +142,12 @@ impl LockDraft {
             ));
         }
         validators
+    }
+
+    /// Returns the old lock's entries for the validators that a removal leaves in the cluster.
+    fn staying(&self, old: &OldCluster) -> Vec<Validator> {
+        let keys: BTreeSet<_> = self.keys.iter().map(Keys::group_key).collect();
+        old.lock.validators.iter().filter(|validator| keys.contains(&validator.group_key)).cloned().collect()
     }
 
     /// Returns the old lock's validators with their new public key shares. The validators' own public keys do not change.

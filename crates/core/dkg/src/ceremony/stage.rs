@@ -42,7 +42,7 @@ const MAKING: &[Stage] = &[
     Stage::Leaving,
 ];
 
-/// The stages of a ceremony that reshares existing keys, whose deposits and registrations are already signed.
+/// The stages of a ceremony that reshares or removes existing keys, whose deposits and registrations are already signed.
 const RESHARING: &[Stage] = &[
     Stage::Gathering,
     Stage::Keys,
@@ -79,7 +79,7 @@ impl Plan {
     }
 
     fn stages(&self) -> &'static [Stage] {
-        if self.is_reshare() { RESHARING } else { MAKING }
+        if self.makes_keys() { MAKING } else { RESHARING }
     }
 }
 

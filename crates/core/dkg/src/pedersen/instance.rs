@@ -285,11 +285,6 @@ impl Instance {
         Ok(Keys { group: GroupPublicKey(commitment.constant()), shares: share_keys, secret })
     }
 
-    /// Returns the hash that binds messages to this ceremony and this validator.
-    pub(super) fn session(&self) -> Digest {
-        self.session
-    }
-
     /// Returns the validator's keys. Returns `None` until all complaints are resolved. A node that is leaving the cluster never gets keys.
     pub(super) fn keys(&self) -> Option<&Keys> {
         self.keys.as_ref()

@@ -3,6 +3,7 @@
 //! ```text
 //!  change             ceremony participants                share numbers afterwards                          threshold afterwards
 //!  add validators     all operators                        unchanged                                         unchanged
+//!  remove validators  all operators                        unchanged                                         unchanged
 //!  reshare            all operators                        unchanged                                         unchanged
 //!  replace operator   remaining and joining operators      the joining operator takes the departing one's    unchanged
 //!  add operators      all existing and joining operators   joining operators come after the existing ones    raised if below the quorum
@@ -12,7 +13,7 @@
 //! A *helper* is a departing operator that still takes part, because the remaining operators hold too few shares. The *quorum* is
 //! the lowest safe threshold for the new number of operators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bls::SecretKey;
 use cluster::{
@@ -43,6 +44,8 @@ pub struct RunningCluster {
 pub enum Change {
     /// Add validators, one for each pair of fee recipient and withdrawal address. The existing key shares do not change.
     AddValidators(Vec<ValidatorAddresses>),
+    /// Remove the validators at these positions in the lock. The other validators' key shares do not change.
+    RemoveValidators(BTreeSet<usize>),
     /// Generate new key shares for the same operators.
     Reshare,
     /// Add operators after the existing ones.
@@ -85,6 +88,12 @@ pub enum ChangeError {
     Cluster(#[from] Error),
     /// The change refers to an operator that is not in the lock.
     NoSuchOperator(PeerIndex),
+    /// The change refers to a position at which the lock has no validator.
+    NoSuchValidator(usize),
+    /// The change would remove every validator.
+    NoValidator,
+    /// Validators cannot be removed, because some nodes might run Charon, which cannot agree on their last epoch.
+    RemovalWithCharon,
     /// One of this node's key shares is missing, or belongs to another operator. The field is the number of validators in the cluster lock,
     /// which is how many shares the node should have.
     Shares(usize),
@@ -132,6 +141,16 @@ impl Explain for ChangeError {
             ChangeError::Cluster(error) => error.explain(),
             ChangeError::NoSuchOperator(operator) => {
                 Explanation::new(format!("the cluster has no operator {}; operators are numbered from 0", operator.0))
+            }
+            ChangeError::NoSuchValidator(position) => {
+                Explanation::new(format!("the cluster lock has no validator at position {position}"))
+            }
+            ChangeError::NoValidator => {
+                Explanation::new("no validator would remain")
+                    .help("To shut down the cluster, exit its validators or use `phalanx combine`")
+            }
+            ChangeError::RemovalWithCharon => {
+                Explanation::new("validators can only be removed if all nodes run Phalanx")
             }
             ChangeError::Shares(validators) => {
                 Explanation::new(format!("the keystores do not contain this node's key shares for the {validators} validators in the cluster lock"))
@@ -203,9 +222,9 @@ impl Plan {
         change: Change,
         compatibility: Compatibility,
     ) -> Result<Plan, ChangeError> {
-        let RunningCluster { lock, shares, network, key } = running;
+        let RunningCluster { lock, mut shares, network, key } = running;
         lock.check(Check::Shares)?;
-        let keys = lock.keys()?;
+        let mut keys = lock.keys()?;
         let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
         let own_node = outcome.nodes.iter().find(|(_, node)| node.public_key == key.public_key());
@@ -216,6 +235,12 @@ impl Plan {
         check_shares(&keys, &shares, old_position)?;
         // Fail if fewer than `old_threshold` participants hold old shares.
         outcome.dealers(old_threshold)?;
+
+        if let Change::RemoveValidators(positions) = &change {
+            keys = without(keys, positions);
+            shares = without(shares, positions);
+        }
+
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();
@@ -230,6 +255,7 @@ impl Plan {
         });
         let purpose = match change {
             Change::AddValidators(_) => Purpose::MoreValidators(old),
+            Change::RemoveValidators(_) => Purpose::FewerValidators(old),
             _ => Purpose::Reshare(old),
         };
         Ok(Plan { definition, network, key, me, nodes, members, threshold, purpose })
@@ -271,6 +297,10 @@ impl Outcome {
         match change {
             Change::Reshare => {}
             Change::AddValidators(addresses) => add_validators(&mut new_definition, addresses)?,
+            Change::RemoveValidators(_) if compatibility == Compatibility::WithCharon => {
+                return Err(ChangeError::RemovalWithCharon);
+            }
+            Change::RemoveValidators(positions) => remove_validators(&mut new_definition, positions)?,
             Change::AddOperators(enrs) => {
                 if enrs.is_empty() {
                     return Err(ChangeError::Nothing);
@@ -379,6 +409,24 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     // This call only checks that the new validators' deposits are valid.
     definition.deposits_to_sign()?;
     Ok(())
+}
+
+fn remove_validators(definition: &mut Definition, positions: &BTreeSet<usize>) -> Result<(), ChangeError> {
+    let &last = positions.last().ok_or(ChangeError::Nothing)?;
+    if last as u64 >= definition.validator_count {
+        return Err(ChangeError::NoSuchValidator(last));
+    }
+    if positions.len() as u64 == definition.validator_count {
+        return Err(ChangeError::NoValidator);
+    }
+
+    definition.remove_validators(positions);
+    Ok(())
+}
+
+fn without<T>(items: Vec<T>, positions: &BTreeSet<usize>) -> Vec<T> {
+    let staying = items.into_iter().enumerate().filter(|(position, _)| !positions.contains(position));
+    staying.map(|(_, item)| item).collect()
 }
 
 /// Prepares a changed cluster definition for use in the new cluster lock, and runs the checks that a node runs at startup.

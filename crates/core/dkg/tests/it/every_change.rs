@@ -72,3 +72,58 @@ fn the_lock_of_a_single_operator_verifies_unless_it_has_a_validator_twice() {
     lock.validators.push(lock.validators[0].clone());
     assert!(matches!(lock.check(cluster::Check::Shares), Err(Error::DuplicateKey { validator: 1, .. })));
 }
+
+#[test]
+fn a_removal_keeps_the_other_validators_with_their_shares_and_ends_the_old_lock() {
+    let running = cluster(4, 3);
+    let remove = |position| Change::RemoveValidators([position].into());
+
+    let mut simulation = Simulation::change(&running, &[], &remove(1), Compatibility::PhalanxOnly);
+    simulation.run();
+    assert!(simulation.agreed().iter().all(|made| made.last_old_epoch.is_some()));
+
+    let two = changed(&running, &[], &remove(1)).expect("two remain");
+    assert_eq!(two.lock.validators, [0, 2].map(|position| running.lock.validators[position].clone()));
+    for (before, after) in running.nodes.iter().zip(&two.nodes) {
+        assert_eq!(after.shares, [0, 2].map(|position| before.shares[position].clone()));
+    }
+
+    // The first validator and its shares are the same in all three locks.
+    let one = changed(&two, &[], &remove(1)).expect("one remains");
+    let hashes = [&running, &two, &one].map(|cluster| cluster.lock.shares_hash());
+    assert!(hashes[0] != hashes[1] && hashes[1] != hashes[2] && hashes[0] != hashes[2]);
+
+    let address = || Address([7; 20]).into();
+    let more =
+        Change::AddValidators(vec![ValidatorAddresses { fee_recipient: address(), withdrawal: address() }]);
+    let grown = changed(&one, &[], &more).expect("it grows again");
+    assert_eq!(grown.lock.shares_hash(), hashes[2]);
+
+    let last = changed(&grown, &[], &remove(0)).expect("the added one remains");
+    assert_eq!(last.lock.validators, grown.lock.validators[1..]);
+    assert_eq!(last.lock.definition.addresses_of(0).map(|pair| &pair.withdrawal), Some(&address()));
+}
+
+#[test]
+fn the_count_of_removals_keeps_its_form() {
+    let mut lock = cluster(4, 3).lock;
+    let uuid = lock.definition.uuid.clone();
+    let shares: Vec<u8> = lock.validators[0].shares.iter().flat_map(|share| share.0.0).collect();
+    assert_eq!(lock.shares_hash().0, cluster::hash::hash_bytes(&shares));
+
+    (0..2).for_each(|_| lock.definition.remove_validators(&[1].into()));
+    assert_eq!(lock.definition.uuid, format!("{uuid}#removals=2"));
+    assert_eq!(lock.shares_hash().0, cluster::hash::hash_bytes(&[&shares[..], &[0, 0, 0, 2]].concat()));
+}
+
+#[test]
+fn a_removal_of_no_validator_of_all_or_of_an_unknown_one_is_refused() {
+    let definition = cluster(4, 2).lock.definition;
+    let rejection = |positions: &[usize]| {
+        Change::RemoveValidators(positions.iter().copied().collect()).preview(&definition).err()
+    };
+
+    assert_eq!(rejection(&[]), Some(ChangeError::Nothing));
+    assert_eq!(rejection(&[0, 1]), Some(ChangeError::NoValidator));
+    assert_eq!(rejection(&[0, 2]), Some(ChangeError::NoSuchValidator(2)));
+}

@@ -64,7 +64,10 @@ pub enum Operation {
     },
     /// Move the keystores of the new key shares from the new cluster lock's staging directory into the node's keystore directory.
     BringKeystores,
-    /// Move the keystores that the new cluster lock does not use to the archive.
+    /// Move the keystores of the validators that the new cluster lock lacks to a directory that the node never deletes, and record their
+    /// last epoch there. They may be the only way to exit those validators.
+    KeepRemovedShares(Epoch),
+    /// Move the other keystores that the new cluster lock does not use to the archive.
     ArchiveKeystores,
     /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
@@ -118,7 +121,9 @@ impl Plan {
         let add_own_report = !self.is_recovered;
         operations.push(StoreReplacementProofs { add_own_report });
         // No other copy of the new keystores exists. So move them all into place first, and only then archive the old keystores.
-        operations.extend([BringKeystores, ArchiveKeystores]);
+        operations.push(BringKeystores);
+        operations.extend(self.last_epoch.map(KeepRemovedShares));
+        operations.push(ArchiveKeystores);
         if let Some(last) = self.last_epoch {
             // The next lock has new key shares. So archive the ledger of the old shares, and replace their signatures. `NoteBegin` records
             // when the new shares take over.

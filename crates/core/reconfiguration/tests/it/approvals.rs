@@ -62,6 +62,7 @@ fn a_ceremony_needs_every_operator_whose_shares_take_part() {
         Some(needed.operators.iter().map(|operator| operator.0).collect::<Vec<_>>())
     };
     assert_eq!(needed(Content::NewShares), Some(vec![0, 1, 2, 3]));
+    assert_eq!(needed(Content::RemoveValidators(vec![0])), Some(vec![0, 1, 2, 3]));
     assert_eq!(needed(Content::AddOperators(vec![newcomer()])), Some(vec![0, 1, 2, 3]));
     assert_eq!(needed(Content::ReplaceOperator { leaving: 1, joining: newcomer() }), Some(vec![0, 2, 3]));
     assert_eq!(needed(removal(&[3], &[])), Some(vec![0, 1, 2]));

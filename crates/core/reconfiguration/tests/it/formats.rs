@@ -64,6 +64,13 @@ fn queries_keep_their_form() {
 }
 
 #[test]
+fn a_removal_of_validators_keeps_its_form() {
+    let (json, content) = (r#"{"remove_validators":[0,2]}"#, Content::RemoveValidators(vec![0, 2]));
+    assert_eq!(serde_json::to_string(&content).expect("it is written"), json);
+    assert_eq!(serde_json::from_str::<Content>(json).expect("it is read"), content);
+}
+
+#[test]
 fn a_list_of_builders_keeps_its_form() {
     let list = r#"{"timestamp":7,"builders":[{"url":"https://a","data":"0x61","keys":[],"trusted_gwei":0}]}"#;
     let json = format!(r#"{{"builders":{list}}}"#);

@@ -23,7 +23,9 @@ fn a_node_never_goes_back_and_takes_no_shares_that_overlap_its_own() {
         (generation(3, Some(20), 2), None, true),
         (generation(3, Some(20), 2), Some(20), true),
         (generation(3, Some(19), 2), Some(20), false),
-        (generation(3, Some(20), 1), None, false),
+        // A removal of validators.
+        (generation(3, Some(20), 1), None, true),
+        (generation(2, Some(10), 1), None, false),
         (generation(1, Some(10), 2), None, false),
         (generation(1, None, 3), None, false),
     ] {

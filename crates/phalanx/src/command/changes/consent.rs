@@ -2,12 +2,12 @@
 //! stores the approval.
 
 mod confirmation;
+mod readiness;
 pub(super) mod summary;
 mod texts;
 
 use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
-use cluster::words::count;
 use custody::{Consent, EnvelopeKey};
 use diagnosis::lido;
 use error_help::Explanation;
@@ -20,14 +20,15 @@ use staking::burn;
 use staking::chain_view::ChainView;
 use store::clock::unix_now;
 use store::exits::ExitStore;
-use store::lock_rotation::NodePaths;
+use store::lock_rotation::RemovedShares;
 
 use self::confirmation::prompt_for_confirmation;
 pub(in crate::command) use self::confirmation::{print_for_decision, warn_if_short};
-pub(super) use self::texts::describe_next_steps;
-use self::texts::{describe_group, describe_notice_period};
+use self::readiness::require_ready_for_ceremony;
+use self::texts::describe_group;
+pub(super) use self::texts::{describe_next_steps, describe_notice_period};
 use super::pending_changes::PendingChanges;
-use super::{builders, screen};
+use super::{builders, removal, screen};
 use crate::arguments::Approver;
 use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
@@ -58,6 +59,8 @@ pub(super) struct CheckedChange {
     /// - The departing operators together hold enough old key shares to reach the old threshold.
     /// - The threshold rises from 1, so each old share is still a full key.
     exposes_whole_keys: bool,
+    /// Whether the change removes a validator that may still have duties.
+    strands_validators: bool,
     /// Signs with this node's key shares if the cluster change needs new builder registrations or voluntary exits. `None` for other
     /// changes.
     signer: Option<ShareSigner>,
@@ -149,6 +152,12 @@ impl CheckedChange {
                     builders::review(&store::builders::read(&pending_changes.node.data()), list)?;
                 Ok(CheckedChange { lines, notes, warnings, ..CheckedChange::new(pending_changes, approver) })
             }
+            Content::RemoveValidators(_) => CheckedChange::of_removal(
+                pending_changes,
+                approver,
+                content,
+                &chain(pending_changes, approver)?,
+            ),
             // All other changes add validators or replace the key shares, and so need a key ceremony.
             _ => CheckedChange::of_ceremony(pending_changes, approver, content),
         }
@@ -228,6 +237,31 @@ impl CheckedChange {
         })
     }
 
+    /// Checks a removal of validators, and describes what it means for each of them. Fails if a node is not ready for it.
+    pub(super) fn of_removal(
+        pending_changes: &PendingChanges<'_>,
+        approver: &Approver,
+        content: &Content,
+        chain: &ChainView,
+    ) -> anyhow::Result<CheckedChange> {
+        if let Some(status) = pending_changes.status(&approver.running) {
+            removal::require_one_release(&status.peers)?;
+        }
+        require_ready_for_ceremony(pending_changes, approver)
+            .context("this node cannot take part in the key ceremony")?;
+
+        let removal::Review { lines, mut notes, warnings, strands_validators } =
+            removal::review(pending_changes, content, chain);
+        notes.push(texts::NODE_LEAVES_ITS_SANDBOX.to_owned());
+        Ok(CheckedChange {
+            lines,
+            notes,
+            warnings,
+            strands_validators,
+            ..CheckedChange::new(pending_changes, approver)
+        })
+    }
+
     /// Checks a cluster change that needs a key ceremony, such as a resharing, and describes its consequences for the operator. Fails if
     /// the change is invalid, or if this node has to take part but is not ready.
     fn of_ceremony(
@@ -249,13 +283,7 @@ impl CheckedChange {
         } else {
             checked.describe_new_shares(pending_changes, content)?;
         }
-        // After the approval, the node runs without its sandbox until the change is over. So ask the operator to check that the suggestion
-        // is genuine.
-        checked.notes.push(
-            "Your node will restart and run without its sandbox until the change is finished. Confirm the change with the other \
-             operators first, by phone or in person."
-                .to_owned(),
-        );
+        checked.notes.push(texts::NODE_LEAVES_ITS_SANDBOX.to_owned());
         let last_note =
             if content.removes(me) { texts::NODE_WILL_STOP } else { texts::NEW_KEYSTORES_AND_BACKUP_NEEDED };
         checked.notes.push(last_note.to_owned());
@@ -323,6 +351,10 @@ impl CheckedChange {
         let record = exit::record::read(pending_changes.node);
         self.warnings.extend(signed_exits(lock, content, me, &record, || partial_exits.by_validator()));
 
+        if !RemovedShares::all(&pending_changes.node.data())?.is_empty() {
+            self.warnings.push(texts::REMOVED_SHARES_STAY.to_owned());
+        }
+
         if matches!(content, Content::NewShares) {
             let caveat = "Resharing does not protect against a stolen disk or backup. If one has been stolen, run `phalanx suggest \
                 replace-operator`.";
@@ -342,8 +374,8 @@ impl CheckedChange {
         let content = entry.content();
         let mut lines = self.lines.clone();
         let mut warnings = self.warnings.clone();
-        // Adding validators also makes a new definition, but leaves the operators as they are.
-        let may_change_operators = !matches!(content, Content::Validators(_));
+        // Adding or removing validators also makes a new definition, but leaves the operators as they are.
+        let may_change_operators = !matches!(content, Content::Validators(_) | Content::RemoveValidators(_));
         if let Some(new_definition) = content.new_definition(lock)?
             && may_change_operators
         {
@@ -470,6 +502,7 @@ impl CheckedChange {
             Content::Builders(list) if list.builders.iter().any(|builder| builder.trusted_gwei > 0) => {
                 "trust"
             }
+            _ if self.strands_validators => "remove",
             _ if self.exposes_whole_keys => "whole keys",
             _ => "yes",
         }
@@ -530,38 +563,4 @@ fn signer(
         .help("set this node's keystore directory with --validator-keys-dir")
     );
     Ok(signer)
-}
-
-/// Checks that this node can take part in the key ceremony for a cluster change. Without this check, the ceremony could fail after all
-/// other operators have approved.
-///
-/// The node needs all its key shares in local keystores, and must be able to replace its cluster lock and keystores. The shares must not be
-/// set to expire. After a restore from backup, the shares must also have been confirmed as current.
-fn require_ready_for_ceremony(
-    pending_changes: &PendingChanges<'_>,
-    Approver { node, signing, .. }: &Approver,
-) -> anyhow::Result<()> {
-    // A restored node waits until the other operators confirm that its key shares are current. A ceremony could end that wait early, by
-    // removing an operator who has not confirmed yet. The node might then sign with expired shares. So refuse ceremonies while the node
-    // waits.
-    ensure!(
-        !node.data().node_state().waits_after_restore(),
-        "it was restored from a backup and has not yet confirmed that its key shares are current. `phalanx status` shows what it is \
-         waiting for"
-    );
-    eprintln!(
-        "checking this node's key shares for {}",
-        count(pending_changes.lock.validators.len(), "validator")
-    );
-    let sources = signing.sources(node, &pending_changes.lock)?;
-    let shares = sources.for_change()?;
-    let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
-    shares.require_all_of(&pending_changes.lock, share_index)?;
-    NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. Only a running node can be queried. A
-    // stopped node checks this later, when it starts the ceremony.
-    if pending_changes.is_node_running() {
-        pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
-    }
-    Ok(())
 }

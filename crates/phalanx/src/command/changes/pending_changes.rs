@@ -105,18 +105,20 @@ impl<'a> PendingChanges<'a> {
     }
 
     fn operators_to_contact(&self, running: &RunningNode) -> Vec<String> {
+        let peers = self.status(running).map(|status| status.peers).unwrap_or_default();
+        peers.iter().map_while(|peer| peer.operator.as_deref()).map(terminal::one_line).collect()
+    }
+
+    /// Fetches the node's status. Returns `None` if the node is not running with this cluster lock, or does not respond.
+    pub(super) fn status(&self, running: &RunningNode) -> Option<diagnosis::NodeStatus> {
         if !self.is_node_running() {
-            return Vec::new();
+            return None;
         }
         let requested = async {
             tokio::time::timeout(NAMES, setup::monitoring::fetch_status(running.monitoring_address)).await
         };
-        let status: diagnosis::NodeStatus =
-            self.runtime.block_on(requested).ok().and_then(Result::ok).unwrap_or_default();
-        if !status.runs_lock(self.lock.lock_hash) {
-            return Vec::new();
-        }
-        status.peers.iter().map_while(|peer| peer.operator.as_deref()).map(terminal::one_line).collect()
+        let status: diagnosis::NodeStatus = self.runtime.block_on(requested).ok()?.ok()?;
+        status.runs_lock(self.lock.lock_hash).then_some(status)
     }
 
     /// Resolves operators given by name or number to their operator numbers.

@@ -10,7 +10,7 @@ use diagnosis::lido;
 use error_help::Explanation;
 use eth::Address;
 use reconfiguration::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
-use staking::chain_view::ChainView;
+use staking::chain_view::{ChainView, ValidatorStatus};
 use staking::validator_status::Named;
 use store::clock::unix_now;
 
@@ -61,6 +61,7 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
                 more_validators(pending_changes, *count, *withdrawal_address, *fee_recipient_address)
             })
         }
+        Suggest::RemoveValidators { validators, common, .. } => draft_removal(common, validators),
         Suggest::NewShares(common) => checked(common, |_| Ok(Content::NewShares)),
         Suggest::ReplaceOperator { .. } | Suggest::AddOperator(_) => {
             bail!("the joining operator must use an invitation first")
@@ -205,6 +206,34 @@ fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Draft<'
     let content = Content::Exit { epoch: chain.epoch(), validators };
     submit_unless_repeated(pending_changes, flags, content, |pending_changes, content| {
         CheckedChange::of_exits(pending_changes, &flags.approver, content, chain)
+    })
+}
+
+/// Drafts a suggestion to remove the `named` validators, or all withdrawn validators if the list is empty.
+pub(in crate::command) fn draft_removal<'a>(
+    flags: &'a SuggestFlags,
+    named: &[Named],
+) -> anyhow::Result<Draft<'a>> {
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let chain = consent::chain(&pending_changes, &flags.approver)?;
+
+    let mut keys = keys(&pending_changes, named, Some(&chain))?;
+    if named.is_empty() {
+        let withdrawn =
+            chain.validators.iter().filter(|(_, one)| one.status == ValidatorStatus::WithdrawalDone);
+        keys.extend(withdrawn.map(|(key, _)| *key));
+    }
+
+    let all = pending_changes.lock.validators.iter().zip(0..);
+    let positions: Vec<u32> =
+        all.filter(|(one, _)| keys.contains(&one.group_key)).map(|(_, at)| at).collect();
+    if positions.is_empty() {
+        return Ok(Draft::Needless(anyhow::anyhow!("nothing to remove: no validator has been withdrawn")));
+    }
+
+    let content = Content::RemoveValidators(positions);
+    submit_unless_repeated(pending_changes, flags, content, |pending_changes, content| {
+        CheckedChange::of_removal(pending_changes, &flags.approver, content, &chain)
     })
 }
 

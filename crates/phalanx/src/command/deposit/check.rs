@@ -24,6 +24,12 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     advice::remove_remaining(data);
     terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &arguments.node.overrides()).warnings());
     let next = LockRotation::of(&arguments.node.data()).next_lock()?;
+    if next.as_ref().is_some_and(|next| !lock.removed_by(&next.lock).is_empty()) {
+        terminal::say(
+            "Do not deposit yet: validators are being removed from this cluster. `phalanx status` shows when. Check again then.",
+        )?;
+        return Ok(ExitCode::FAILURE);
+    }
     if next.is_some_and(|next| next.lock.validators.len() > lock.validators.len()) {
         terminal::say(
             "Do not deposit yet: this node has not loaded the new validators. `phalanx status` shows when it will. Check again then.",

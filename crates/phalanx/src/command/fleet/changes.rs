@@ -1,15 +1,17 @@
 //! `phalanx fleet suggest` and `approve`: one review screen and one prompt for many clusters. Each cluster gets the same checks and consent
 //! as with the single-cluster commands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
+use cluster::GroupKey;
 use cluster::words::count;
 use error_help::Explanation;
 use reconfiguration::{Content, Id};
+use staking::validator_status::Named;
 
 use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
@@ -26,6 +28,8 @@ use crate::terminal;
 type Resolved = (String, anyhow::Result<Command>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
+    // The named validators that no cluster has been seen to have.
+    let mut unfound = BTreeSet::new();
     let (mut words, consent) = match arguments {
         FleetSuggest::FeeRecipient { address, gas_limit, consent } => {
             let values = address
@@ -52,6 +56,16 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
                 consent,
             )
         }
+        FleetSuggest::RemoveValidators { validators, consent, .. } => {
+            let keys: Vec<String> = validators.iter().map(ToString::to_string).collect();
+            let wanted = if keys.is_empty() {
+                "--withdrawn".to_owned()
+            } else {
+                format!("--validators={}", keys.join(","))
+            };
+            unfound.extend(validators.iter().copied().map(GroupKey));
+            (vec!["remove-validators".to_owned(), wanted], consent)
+        }
         FleetSuggest::NewShares(consent) => (vec!["new-shares".to_owned()], consent),
         FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice } => {
             return invite(choice, leaving, invitations, *no_wait);
@@ -73,9 +87,25 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             Suggest::ExitFiles(arguments) => {
                 Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
             }
+            Suggest::RemoveValidators { validators, common, withdrawn: false } => {
+                let lock = common.approver.node.lock()?;
+                let keys = lock.validators.iter().map(|validator| validator.group_key);
+                let own: Vec<GroupKey> = keys.filter(|key| validators.contains(&Named::Key(*key))).collect();
+                if own.is_empty() {
+                    return Ok(Vec::new());
+                }
+
+                unfound.retain(|key| !own.contains(key));
+                let named: Vec<Named> = own.into_iter().map(Named::Key).collect();
+                Ok(earlier.note_draft(name, changes::draft_removal(common, &named)?))
+            }
             suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
         }
     });
+    if let Some(key) = unfound.first() {
+        bail!("nothing was changed: {key} is not a validator in any of these clusters");
+    }
+
     let has_reported = earlier.print()?;
     if !has_reported || !drafts.is_empty() {
         outcome = decide(drafts, outcome, (consent.yes, None))?;

@@ -9,14 +9,14 @@ use anyhow::{bail, ensure};
 use cluster::Lock;
 use error_help::Explanation;
 use reconfiguration::lifecycle::{SharesFacts, SharesState};
-use store::lock_rotation::{LockRotation, NodePaths, OldShares};
+use store::lock_rotation::{LockRotation, NodePaths, OldShares, RemovedShares};
 use store::{backups, cluster_files, names};
 
 use crate::arguments::{KeysDropFormer, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Returns the directories that hold old keystores from before a cluster change.
+/// Returns the directories that hold old keystores from before a cluster change, or those of removed validators.
 ///
 /// `phalanx keys` re-encrypts the old keystores along with the current ones. Otherwise the old keystores would keep a retired passphrase or
 /// unwanted password files.
@@ -24,7 +24,8 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
     let old_shares = OldShares::all(&node.data(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
-    Ok(old_shares.filter(|directory| custody::has_keystores(directory)).collect())
+    let removed = RemovedShares::all(&node.data())?.into_iter().map(|shares| shares.keystores());
+    Ok(old_shares.chain(removed).filter(|directory| custody::has_keystores(directory)).collect())
 }
 
 /// Deletes the old key shares that are left over from before a cluster change, after prompting for confirmation.

@@ -38,7 +38,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
             Explanation::new("--slashed, --second-signer or --no-new-shares is required, depending on why the node stopped (see `phalanx status`)")
                 .help("After a slashing, add --slashed with the validator index")
                 .help("After stopping a second signer, add --second-signer")
-                .help("Add --no-new-shares only after a failed change or a restore, and only if no operator has newer key shares"),
+                .help("Add --no-new-shares only after a failed change or a restore, and only if no operator has a newer cluster lock"),
         ));
     }
     if waits_only_after_restore(&arguments.node)? {
@@ -180,8 +180,8 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
-            "the other operators have proved that the cluster reshared its keys, so this node's key shares expire after epoch {last}. \
-             `phalanx status` shows what to do"
+            "the other operators have proved that the cluster reshared its keys or removed validators, so this node's key shares expire \
+             after epoch {last}. `phalanx status` shows what to do"
         );
     }
     Ok(())
@@ -266,9 +266,9 @@ fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     }
     backups::confirm_shares(&node.data(), node.lock()?.lock_hash, unix_now())?;
     terminal::say(&format!(
-        "You have confirmed that the cluster has not reshared its keys since the backup. For the next {}, this node will not wait for \
-         every other operator to confirm its cluster lock. It will still watch the chain before signing; `phalanx status` shows when \
-         it is ready.",
+        "You have confirmed that the cluster has not reshared its keys or removed validators since the backup. For the next {}, this \
+         node will not wait for every other operator to confirm its cluster lock. It will still watch the chain before signing; \
+         `phalanx status` shows when it is ready.",
         duration(CONFIRMATION_S)
     ))
 }

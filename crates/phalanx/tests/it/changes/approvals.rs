@@ -90,6 +90,10 @@ fn kinds() -> Vec<Kind> {
             }]),
             &["validators: 2 → 5", NEW],
         ),
+        ceremony(
+            Content::RemoveValidators(vec![1]),
+            &["validators: 2 → 1", "1001  NAMED  active", "WILL MISS ALL DUTIES"],
+        ),
         ceremony(Content::NewShares, &["reshare the validator keys"]),
         ceremony(
             Content::ReplaceOperator { leaving: 0, joining: newcomer.clone() },
@@ -114,6 +118,7 @@ impl Kind {
             }
             Content::Exit { .. } => &["exit validators", "NAMED"],
             Content::Validators(_) => &["3 validators: new validators use withdrawal address", NEW],
+            Content::RemoveValidators(_) => self.shown,
             Content::NewShares => &["reshare the keys"],
             Content::ReplaceOperator { .. } => &["operator 0 leaves", "a new operator joins"],
             Content::AddOperators(_) => &["a new operator joins", "3 of 4 → 4 of 5"],

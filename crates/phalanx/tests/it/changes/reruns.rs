@@ -14,7 +14,9 @@ fn every_kind_of_suggestion_can_be_repeated_without_making_a_second_one() {
     let scene = Scene::new();
     let fees = format!("fee-recipient {NEW}");
     let exit = format!("exit --all {}", scene.beacon());
+    let removal = format!("remove-validators --validators 1001 {}", scene.beacon());
     let kinds = [
+        &removal,
         &fees,
         &exit,
         "builders --none",

@@ -10,7 +10,7 @@ const STOPPED: &str = "so this node has stopped signing attestations and blocks 
 
 impl Cluster {
     /// The latest epoch in which an attestation has come.
-    fn attested_in(&self) -> Option<u64> {
+    pub(super) fn attested_in(&self) -> Option<u64> {
         let has_attested = |epoch: &&Value| epoch["duties"]["attestation"]["done"].as_u64() > Some(0);
         let verdict = self.verdict();
         verdict["epochs"]

@@ -92,7 +92,8 @@ fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content
             blocked
         }
         Content::ExitFiles { .. } | Content::Builders(_) | Content::Validators(_) => Vec::new(),
-        Content::NewShares
+        Content::RemoveValidators(_)
+        | Content::NewShares
         | Content::ReplaceOperator { .. }
         | Content::AddOperators(_)
         | Content::RemoveOperators { .. } => match store::exit_record::read(data) {

@@ -97,6 +97,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::FIRST_EPOCH, BY_SWITCH),
     (names::PEER_ADDRESSES, BY_SWITCH),
     (names::PREVIOUS_LOCKS, BY_SWITCH),
+    (names::REMOVED_VALIDATORS, BY_SWITCH),
     (names::SHARES_BEGIN, BY_SWITCH),
     (names::AFTER_CHARON, MARKER),
     (names::KEYS_WATCHED, "a lost or damaged list of unchecked validators only repeats a precaution"),

@@ -5,15 +5,15 @@ use std::fs;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
-use cluster::Lock;
 use cluster::words::count;
+use cluster::{Lock, NodePublicKey};
 use custody::Passphrase;
 use custody::ledger_page::Detail;
 use error_help::Explanation;
 use eth::{PublicKeyBytes, Root};
 use store::ledger_control::{self, LedgerContents};
 use store::ledger_setup::{self, exists};
-use store::lock_rotation::{LockRotation, own_shares};
+use store::lock_rotation::{LockRotation, RemovedShares, own_shares};
 use store::row::{Backup as Fate, Shape};
 use store::{DataDirectory, cluster_files, names};
 use zeroize::Zeroizing;
@@ -127,6 +127,21 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         files.add_all(&in_result(names::KEYSTORES), copied.files);
     }
     let is_whole = without_keystore == 0 && !are_locked;
+
+    let mut unusable = Vec::new();
+    for removed in RemovedShares::all(data)? {
+        match files.copy_removed(&removed, &key.public_key(), passphrase.as_ref()) {
+            Ok(copied) => {
+                are_locked |= copied.are_locked;
+                needs_passphrase |= copied.needs_passphrase;
+            }
+            Err(error) => unusable.push(format!(
+                "the key shares in {} are not in this backup: {error}",
+                removed.directory.display()
+            )),
+        }
+    }
+
     let lacks_passphrase = are_locked || (needs_passphrase && file.is_none());
     let with_shares = if is_whole {
         [&lock].into_iter().chain(&next).map(|lock| lock.lock_hash).collect()
@@ -164,7 +179,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     let backup = Backup { manifest, files: files.0 };
     let validators = lock.validators.len();
     let chain = store::chain_file::ChainFile::of(data).known(lock.definition.fork_version);
-    let mut unusable = store::damage::find_blockers(data);
+    unusable.extend(store::damage::find_blockers(data));
     unusable.extend(store::damage::find_damaged_files(data, &sources.overrides_file));
     unusable.extend(chain.err().map(|error| error.to_string()));
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
@@ -272,6 +287,25 @@ impl Files {
 
     fn add_all(&mut self, directory: &str, files: Vec<(String, Zeroizing<Vec<u8>>)>) {
         self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
+    }
+
+    /// Adds the key shares of the validators that one change has removed. Returns what is known about their passphrase.
+    fn copy_removed(
+        &mut self,
+        removed: &RemovedShares,
+        node: &NodePublicKey,
+        passphrase: Option<&Passphrase>,
+    ) -> Result<Keystores, Error> {
+        let lock = removed.lock()?;
+        let mut keystores =
+            Keystores::read(Some(&removed.keystores()), &own_shares(&lock, node), passphrase, None)?;
+
+        let prefix = format!("{}/{}", names::REMOVED_VALIDATORS, reconfiguration::Id(lock.lock_hash));
+        for name in [names::LOCK, names::LAST_EPOCH] {
+            self.copy_if_there(&format!("{prefix}/{name}"), &removed.directory.join(name))?;
+        }
+        self.add_all(&format!("{prefix}/{}", names::KEYSTORES), std::mem::take(&mut keystores.files));
+        Ok(keystores)
     }
 
     /// Adds to the backup the result of a key ceremony that the node has not switched to yet: the new cluster lock, and related files such

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 /// The latest backup format version that this release reads and writes. Increment it when the set of files that a backup may contain
 /// changes.
-pub(super) const FORMAT: u64 = 6;
+pub(super) const FORMAT: u64 = 7;
 
 /// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
 const DROPPED: &str = ".dropped";
@@ -152,6 +152,11 @@ pub(super) fn is_known(path: &str) -> bool {
             Some((names::EXITS, _)) => is_known(rest),
             _ => BESIDE_RESULT.contains(&rest),
         },
+        Some((names::REMOVED_VALIDATORS, rest)) => rest.split_once('/').is_some_and(|(id, name)| {
+            let is_keystore = name.starts_with(names::KEYSTORES) && is_known(name);
+            let is_id = id.len() == 8 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+            is_id && (is_keystore || [names::LOCK, names::LAST_EPOCH].contains(&name))
+        }),
         Some(_) => false,
         None => {
             let row = names::TABLE.iter().find(|row| row.name == path && row.shape == Shape::File);
@@ -176,8 +181,25 @@ mod tests {
         let released = ".phalanx.next after-charon brake-acknowledged.json brake.json builder_registrations_overrides.json \
                         builders.json chain.json charon-enr-private-key cluster-lock.json complete-exits exit-record.json exits \
                         former-fee-recipients.json keys-split last-start.toml lock-ends.json named-files peer-addresses.json \
-                        phalanx.toml recovery recovery-keys.json shares-begin signing-history.json validator_keys";
-        assert_eq!((FORMAT, names.join(" ").as_str()), (6, released));
+                        phalanx.toml recovery recovery-keys.json removed-validators shares-begin signing-history.json validator_keys";
+        assert_eq!((FORMAT, names.join(" ").as_str()), (7, released));
+    }
+
+    #[test]
+    fn the_files_of_removed_validators_stay_in_their_directory() {
+        let is_saved = |path: &str| is_known(&format!("removed-validators/{path}"));
+
+        let saved =
+            ["0a1b2c3d/cluster-lock.json", "0a1b2c3d/last-epoch", "0a1b2c3d/validator_keys/keystore-0.txt"];
+        assert_eq!(saved.map(is_saved), [true; 3]);
+
+        let others = [
+            "../cluster-lock.json",
+            "0a1b2c3d/../last-epoch",
+            "0a1b2c3d/validator_keys/../keystore-0.txt",
+            "last-epoch",
+        ];
+        assert_eq!(others.map(is_saved), [false; 4]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! recovery key that decrypts the bundle, so a node that is restored from an older backup can still get its current shares.
 //! `reconfiguration::share_bundle` defines the bundle format, and decides which bundles a node accepts.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -121,7 +122,7 @@ impl Recovering<'_> {
     ///
     /// - [`Recovering::decrypt`] fails.
     /// - `new_lock` is invalid, or the bundle was created for another lock.
-    /// - The validators in `new_lock` differ from those in the backup's lock, `self.lock`. Extra validators at the end are allowed.
+    /// - The validators in `new_lock` differ from those in the backup's lock, `self.lock`, in a way that no change explains.
     /// - The bundle does not hold exactly the key shares that `new_lock` lists for this node.
     pub fn open(&self, bundle: &ShareBundle, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(bundle)?;
@@ -134,8 +135,7 @@ impl Recovering<'_> {
         new_lock
             .verify_all_but_wallets()
             .map_err(|_| Error::ShareBundle("its cluster lock is corrupt".into()))?;
-        let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
-        if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
+        if !continues_validators(self.lock, new_lock) {
             return Err(Error::ShareBundle("it belongs to a cluster with different validators".into()));
         }
         let position = new_lock.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
@@ -185,6 +185,19 @@ impl Recovering<'_> {
     }
 }
 
+/// Whether changes can have led from the validators of `before` to those of `after`. Without a removal, they can only append validators.
+fn continues_validators(before: &Lock, after: &Lock) -> bool {
+    match after.definition.removals().cmp(&before.definition.removals()) {
+        Ordering::Less => false,
+        Ordering::Equal => {
+            let mut pairs = before.validators.iter().zip(&after.validators);
+            before.validators.len() <= after.validators.len()
+                && pairs.all(|(old, new)| old.group_key == new.group_key)
+        }
+        Ordering::Greater => before.definition.original_uuid() == after.definition.original_uuid(),
+    }
+}
+
 impl Backup {
     /// Creates a recovery key, with which a node restored from this backup can decrypt copies of its newer key shares. The secret key is
     /// stored only in the backup. The public key is added to the node's `keys`.
@@ -217,5 +230,28 @@ impl Backup {
         self.files.insert(names::SUPPLIED_SHARE_BUNDLE.to_owned(), bundle.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bundles_lock_may_lack_validators_only_after_a_removal_in_the_same_cluster() {
+        let before = fixtures::cluster().lock;
+        let mut shortened = before.clone();
+        shortened.validators.pop();
+        assert!(continues_validators(&shortened, &before) && !continues_validators(&before, &shortened));
+
+        let mut after = before.clone();
+        after.validators.remove(0);
+        assert!(!continues_validators(&before, &after));
+
+        after.definition.remove_validators(&[0].into());
+        assert!(continues_validators(&before, &after) && !continues_validators(&after, &before));
+
+        after.definition.uuid.insert(0, 'x');
+        assert!(!continues_validators(&before, &after));
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! `phalanx approve` and the dashboard both use this module, because an operator without shell access decides from the dashboard alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName, shown_address};
@@ -48,7 +48,7 @@ pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> 
 }
 
 /// Returns warnings about how replacing the key shares affects voluntary exits that are already signed. Returns none if `content` does not
-/// replace the shares.
+/// replace or remove any shares.
 ///
 /// `partial_exits` loads the exits that this operator, `me`, has signed and that are still incomplete.
 pub fn signed_exits(
@@ -60,6 +60,11 @@ pub fn signed_exits(
 ) -> Vec<String> {
     if matches!(content, Content::Validators(_)) {
         return Vec::new();
+    }
+    if matches!(content, Content::RemoveValidators(_)) {
+        let removed = BTreeSet::from_iter(content.removed_validators(lock));
+        let dropped = partial_exits().into_iter().filter(|(key, _)| removed.contains(key));
+        return Vec::from_iter(pending_exits(dropped.collect(), false));
     }
     let Ok(Some(after)) = content.new_definition(lock) else { return Vec::new() };
 

@@ -12,7 +12,7 @@ use crate::Error;
 /// An index of a directory's keystores by public key. Keystores that are unreadable or do not state their public key are omitted.
 pub(super) struct KeystoreIndex {
     pub(super) directory: PathBuf,
-    keystores: Vec<(PathBuf, PublicKeyBytes)>,
+    pub(super) keystores: Vec<(PathBuf, PublicKeyBytes)>,
 }
 
 impl KeystoreIndex {

@@ -83,7 +83,7 @@ impl OldShares {
     }
 }
 
-fn last_epoch(archive: &Path) -> Option<Epoch> {
+pub(super) fn last_epoch(archive: &Path) -> Option<Epoch> {
     let note = cluster_files::read("note", &archive.join(names::LAST_EPOCH), "", 1_024).ok()?;
     String::from_utf8(note).ok()?.trim().parse().ok().map(Epoch)
 }

@@ -13,7 +13,7 @@ use reconfiguration::{Id, Replacement, ReplacementProofs};
 use super::{
     KeystoreIndex, LockRotation, NextLock, NodePaths, PREVIOUS_LOCK, RECOVERED, SWITCHING,
     UnusedSharesMarker, archive, archive_directory, failed, make_directory, move_or_copy, old_shares,
-    own_shares, remove_directory, rename_if_there, sync_parent,
+    own_shares, remove_directory, removed_shares, rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
 use crate::exits::ExitStore;
@@ -111,16 +111,24 @@ impl Switching<'_> {
                 self.keystores = Some(move_keystores(&waiting, &self.paths.keystores, &added_shares)?);
                 archive_passwords_without_keystore(&waiting, &self.archive)
             }
+            Operation::KeepRemovedShares(last_epoch) => {
+                let index = self.take_keystores()?;
+                removed_shares::keep(data, &index, &self.previous, &self.removed_shares(), last_epoch)?;
+                self.keystores = Some(index);
+                Ok(())
+            }
             Operation::ArchiveKeystores => {
                 let ended = &self.old_shares - &self.new_shares;
                 if !ended.is_empty() {
                     old_shares::discard_key_cache(data);
                 }
-                let index = match self.keystores.take() {
-                    Some(index) => index,
-                    None => KeystoreIndex::read(&self.paths.keystores)?,
-                };
-                old_shares::archive_keystores(&index, &ended, &self.archive, self.last_epoch)
+                let replaced = &ended - &self.removed_shares();
+                old_shares::archive_keystores(
+                    &self.take_keystores()?,
+                    &replaced,
+                    &self.archive,
+                    self.last_epoch,
+                )
             }
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
@@ -142,6 +150,17 @@ impl Switching<'_> {
                 Ok(())
             }
         }
+    }
+
+    fn take_keystores(&mut self) -> Result<KeystoreIndex, Error> {
+        self.keystores.take().map_or_else(|| KeystoreIndex::read(&self.paths.keystores), Ok)
+    }
+
+    /// Returns the public keys of the node's key shares for the validators that the new lock lacks.
+    fn removed_shares(&self) -> BTreeSet<PublicKeyBytes> {
+        let of_all_operators =
+            self.previous.removed_by(&self.next).into_iter().flat_map(|validator| &validator.shares);
+        of_all_operators.map(|share| share.0).filter(|share| self.old_shares.contains(share)).collect()
     }
 
     /// Archives the pending cluster lock instead of switching to it. The caller must have established that the lock is obsolete.

@@ -1,5 +1,7 @@
 //! The switch to a next lock, also when it is interrupted.
 
+mod removals;
+
 use bls::SecretKey;
 use cluster::{GroupKey, NewCluster, ShareKey};
 use custody::{Protection, handover};
@@ -34,6 +36,22 @@ impl Changing {
             validator.shares.remove(0);
             validator.shares[1] = ShareKey(PublicKeyBytes(share.public_key().to_bytes()));
         }
+        Changing::to(cluster, next, new_shares)
+    }
+
+    /// The same operator, with a next lock that has only the second of the three validators.
+    fn removing() -> Changing {
+        let cluster = fixtures::cluster();
+        let mut next = cluster.lock.clone();
+        next.lock_hash = Root([9; 32]);
+        next.definition.remove_validators(&[0, 2].into());
+        next.validators = vec![next.validators[1].clone()];
+
+        let kept = vec![cluster.nodes[2].shares[1].clone()];
+        Changing::to(cluster, next, kept)
+    }
+
+    fn to(cluster: NewCluster, next: Lock, new_shares: Vec<SecretKey>) -> Changing {
         let changing =
             Changing { place: tempfile::tempdir().expect("a directory"), cluster, next, new_shares };
         let Changing { cluster, next, new_shares, .. } = &changing;

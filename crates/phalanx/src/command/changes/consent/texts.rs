@@ -14,6 +14,12 @@ use crate::command::changes::screen;
 pub(super) const NO_SAVED_BEACON_NODE: &str =
     "this node has no saved settings, so set its beacon node with --beacon-node";
 
+pub(super) const NODE_LEAVES_ITS_SANDBOX: &str = "Your node will restart and run without its sandbox until the change is finished. Confirm the change with the other \
+     operators first, by phone or in person.";
+
+pub(super) const REMOVED_SHARES_STAY: &str = "this change does not reshare the keys of removed validators. Exiting them or handing them over still takes the operators \
+     who held them at their removal, and their old key shares stay valid. See `phalanx keys list-removed`";
+
 pub(super) const NODE_WILL_STOP: &str =
     "YOU ARE LEAVING THE CLUSTER: after this change, your node will stop and no longer sign for it.";
 
@@ -35,7 +41,7 @@ pub(super) fn describe_group(group: &NewValidators) -> String {
 
 /// Describes how long after a ceremony the new key shares begin to sign. The text gives a duration if the chain is known, and otherwise a
 /// number of epochs.
-pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> String {
+pub(in crate::command::changes) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> String {
     let chain_file = ChainFile::of(&pending_changes.node.data());
     // An unreadable chain file counts as an unknown chain.
     let known_chain = chain_file.known(pending_changes.lock.definition.fork_version).unwrap_or(None);

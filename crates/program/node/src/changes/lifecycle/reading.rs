@@ -1,8 +1,11 @@
 //! Reads the inputs for `Lifecycle`, the state machine that manages the node's cluster locks and key shares, from the data directory.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use cluster::{GroupKey, Lock};
+use reconfiguration::BackupNeed;
 use reconfiguration::lifecycle::{Disk, Exit};
 use store::exits::ExitStore;
 use store::lock_rotation::OldShares;
@@ -18,7 +21,9 @@ use crate::keeper::openness::UnconfinedReason;
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
-    pub(super) backup_due: Option<reconfiguration::BackupNeed>,
+    pub(super) backup_due: Option<BackupNeed>,
+    /// How many validators the next lock removes, if it changes nothing else.
+    pub(super) leaving_validators: Option<NonZeroUsize>,
     /// Status text for a node that was restored from a backup with outdated key shares. It shows the progress of recovering the current
     /// shares from an encrypted copy.
     pub(super) recovery: Option<String>,
@@ -81,7 +86,12 @@ impl Snapshot {
         // bundle, which would then match no known lock and look outdated.
         let bundles = protocol.share_bundles.labels();
         let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
-        let next = protocol.locks.next().map(|(_, next)| next);
+        let (next_lock, next) = protocol.locks.next().unzip();
+        let removed: BTreeSet<GroupKey> = next_lock
+            .iter()
+            .flat_map(|next| protocol.context.lock.removed_by(next))
+            .map(|validator| validator.group_key)
+            .collect();
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
@@ -89,7 +99,8 @@ impl Snapshot {
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
         // New shares have to sign the pending exits again. Find the exits that they have not signed yet.
         let uncarried_exits = if has_new_shares {
-            let signed_with_present_shares = pending_exits(ExitStore::partial(data));
+            let mut signed_with_present_shares = pending_exits(ExitStore::partial(data));
+            signed_with_present_shares.retain(|(validator, _)| !removed.contains(validator));
             let signed_with_new_shares = pending_exits(lock_rotation.exits());
             &signed_with_present_shares - &signed_with_new_shares
         } else {
@@ -98,8 +109,21 @@ impl Snapshot {
         let old_shares = OldShares::all(data, lock_hash);
         let brake = store::brake::read(data);
         let needs_restart = needs_restart(protocol);
+
+        // A recovered lock may be several changes ahead, and then brings new shares too.
+        let only_removes = |next: &Arc<Lock>| {
+            let present = &protocol.context.lock.validators;
+            next.validators.len() + removed.len() == present.len()
+                && next.validators.first().is_some_and(|first| present.contains(first))
+        };
+        let leaving_validators =
+            NonZeroUsize::new(removed.len()).filter(|_| next_lock.as_ref().is_some_and(only_removes));
+        let backup_due = backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash));
+
         Snapshot {
-            backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
+            backup_due: backup_due
+                .map(|need| if leaving_validators.is_some() { BackupNeed::NewLock } else { need }),
+            leaving_validators,
             recovery: protocol.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
             old_shares_failure: old_shares.as_ref().err().map(ToString::to_string),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::utc_time;
+use cluster::words::count;
 use diagnosis::findings::backup_advice;
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::shares::{NextLockFailure, SharesFacts, SharesMessage, Urgency};
@@ -87,7 +88,7 @@ impl Texts {
         self.show_restored_shares(&findings);
         let next_lock_failure = self.next_lock_failure(snapshot, jobs);
         self.show_shares(&findings, snapshot, next_lock_failure.clone());
-        self.show_waiting(&findings, next_lock_failure.map(|failure| failure.advice().text()));
+        self.show_waiting(&findings, snapshot, next_lock_failure.map(|failure| failure.advice().text()));
         self.show_exit_failure(jobs);
         self.show_backups(snapshot, jobs);
         self.show_old_shares(&findings, snapshot, jobs);
@@ -217,13 +218,13 @@ impl Texts {
 
     /// Reports, in the log and the status, what the node is waiting for before it switches to a new cluster lock, or why it cannot switch.
     /// Also warns if exits that were partially signed with the old key shares will be lost in the switch.
-    fn show_waiting(&mut self, findings: &Findings, next_lock_failure: Option<String>) {
+    fn show_waiting(&mut self, findings: &Findings, snapshot: &Snapshot, next_lock_failure: Option<String>) {
         let context = Arc::clone(&self.recovery.context);
-        let wait_text = findings.waiting.map(|waiting| waiting_text(&context, waiting));
+        let wait_text = findings.waiting.map(|waiting| waiting_text(&context, snapshot, waiting));
         if let Some(current) = findings.waiting
             && self.waiting != Some(current)
         {
-            log_new_wait(&context, self.waiting, current);
+            log_new_wait(&context, snapshot, self.waiting, current);
         }
         self.waiting = findings.waiting;
         if let Some(failure) = &next_lock_failure
@@ -334,7 +335,7 @@ impl Texts {
 
 /// Logs what the node is waiting for: a switch to a new cluster lock, a restart, or its departure from the cluster. Call this whenever the
 /// node starts to wait for a different event or a different time.
-fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) {
+fn log_new_wait(context: &Context, snapshot: &Snapshot, previous: Option<Waiting>, current: Waiting) {
     // A `Turn` is a scheduled restart that loads new validators. Two `Turn`s in a row mean that the restart was postponed.
     if let (Some(Waiting::Turn(_)), Waiting::Turn(postponed_to)) = (previous, current) {
         let time = utc_time(unix_time(&context.spec, postponed_to));
@@ -344,20 +345,34 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
         );
     } else if matches!(current, Waiting::Restart(_)) && !context.is_sandboxed() {
         // This follows a plain restore too.
-        tracing::info!(topic = "change", text = waiting_text(context, current), "Restart scheduled");
+        tracing::info!(
+            topic = "change",
+            text = waiting_text(context, snapshot, current),
+            "Restart scheduled"
+        );
     } else {
-        tracing::info!(topic = "change", text = waiting_text(context, current), "Cluster change in progress");
+        tracing::info!(
+            topic = "change",
+            text = waiting_text(context, snapshot, current),
+            "Cluster change in progress"
+        );
     }
 }
 
 /// Describes the event that the node waits for: a switch to a new cluster lock, a restart, or its departure from the cluster.
 ///
 /// When a node leaves the cluster, it archives its keystores and stops.
-fn waiting_text(context: &Context, waiting: Waiting) -> String {
+fn waiting_text(context: &Context, snapshot: &Snapshot, waiting: Waiting) -> String {
     let time = |slot| utc_time(unix_time(&context.spec, slot));
     let after = |last: Epoch| Epoch(last.0.saturating_add(1));
     let current_epoch = context.spec.epoch_of(context.spec.slot_at_ns(context.clock.now().0));
     match waiting {
+        Waiting::Handover(last) if let Some(leaving) = snapshot.leaving_validators => format!(
+            "the cluster stops signing for {} at {} (epoch {}). The node will then switch to the new cluster lock automatically",
+            count(leaving.get(), "validator"),
+            time(context.spec.first_slot(after(last))),
+            after(last)
+        ),
         Waiting::Handover(last) => format!(
             "the new key shares become active at {} (epoch {}). The node will switch to them automatically{}",
             time(context.spec.first_slot(after(last))),

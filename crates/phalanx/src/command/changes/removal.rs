@@ -1,0 +1,159 @@
+//! What an operator reads before approving the removal of validators.
+
+use anyhow::bail;
+use cluster::OperatorName;
+use cluster::words::count;
+use diagnosis::status::Peer;
+use error_help::Explanation;
+use reconfiguration::Content;
+use reconfiguration::exit_record::ExitRecord;
+use setup::suggestion::warnings::signed_exits;
+use staking::chain_view::{ChainView, ValidatorStatus};
+use store::exits::ExitStore;
+use store::names;
+
+use super::consent::describe_notice_period;
+use super::pending_changes::PendingChanges;
+use crate::terminal;
+
+const SHARES_ARE_KEPT: &str = "Each node keeps its key shares of the removed validators until its operator deletes them, so they can still be exited or \
+     handed over. They cannot be added back. The other validators keep their keystores.";
+
+const ALL_NODES_RESTART: &str = "All nodes restart together between two slots. Only remove validators while the chain is finalising, and make a new backup \
+     afterwards.";
+
+const SMALL_CLUSTER_PAUSES: &str =
+    "a cluster of two or three nodes misses the duties of up to three slots when its nodes restart together";
+
+const SLOW_START: &str = "your keystores have separate salts and the removal invalidates the key cache, so the node will need up to a second per \
+     keystore before it can sign. To avoid that, first run `phalanx keys password-files` or `phalanx keys encrypt`, and restart the node";
+
+/// The text of the approval screen.
+pub(super) struct Review {
+    pub(super) lines: Vec<String>,
+    pub(super) notes: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    /// Whether a removed validator has duties, or can still get some.
+    pub(super) strands_validators: bool,
+}
+
+pub(super) fn review(pending_changes: &PendingChanges<'_>, content: &Content, chain: &ChainView) -> Review {
+    let lock = &pending_changes.lock;
+    let removed = content.removed_validators(lock);
+
+    let before = lock.validators.len();
+    let mut lines = vec![format!("validators: {before} → {}", before - removed.len())];
+    let (mut with_duties, mut not_on_chain) = (0_usize, 0_usize);
+    for key in &removed {
+        if let Some(validator) = chain.validators.get(key) {
+            let (state, has_duties) = describe(validator.status);
+            lines.push(format!("  {}  {key}  {state}", validator.index));
+            with_duties += usize::from(has_duties);
+        } else {
+            lines.push(format!("  {key}  not on chain"));
+            not_on_chain += 1;
+        }
+    }
+
+    let first_missed = chain.epoch().0 + dkg::NOTICE_EPOCHS + 1;
+    let when = format!(
+        "The cluster stops signing for these validators {} after the last approval, in epoch {first_missed} at the earliest.",
+        describe_notice_period(pending_changes)
+    );
+
+    let mut warnings = Vec::new();
+    if with_duties > 0 {
+        warnings.push(format!(
+            "REMOVING IS NOT EXITING. From then on, {} WILL MISS ALL DUTIES and lose ETH until exited or run elsewhere",
+            count(with_duties, "validator")
+        ));
+    }
+    if not_on_chain > 0 {
+        warnings.push(format!(
+            "never deposit to the {} not on chain. If a deposit is already queued, nobody will perform that validator's duties",
+            count(not_on_chain, "validator")
+        ));
+    }
+    let strands_validators = !warnings.is_empty();
+
+    let data = pending_changes.node.data();
+    let partial_exits = || ExitStore::partial(&data).by_validator();
+    warnings.extend(signed_exits(
+        lock,
+        content,
+        pending_changes.pool().me(),
+        &ExitRecord::default(),
+        partial_exits,
+    ));
+    if lock.definition.operators.len() <= 3 {
+        warnings.push(SMALL_CLUSTER_PAUSES.to_owned());
+    }
+    if data.path(names::KEY_CACHE).exists() {
+        warnings.push(SLOW_START.to_owned());
+    }
+
+    let notes = vec![when, SHARES_ARE_KEPT.to_owned(), ALL_NODES_RESTART.to_owned()];
+    Review { lines, notes, warnings, strands_validators }
+}
+
+/// Returns a label for the status, and whether such a validator has to attest now or later.
+fn describe(status: ValidatorStatus) -> (&'static str, bool) {
+    match status {
+        ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued => ("awaiting activation", true),
+        ValidatorStatus::ActiveOngoing => ("active", true),
+        ValidatorStatus::ActiveExiting => ("exiting", true),
+        ValidatorStatus::ActiveSlashed => ("slashed", true),
+        ValidatorStatus::ExitedUnslashed
+        | ValidatorStatus::ExitedSlashed
+        | ValidatorStatus::WithdrawalPossible => ("exited", false),
+        ValidatorStatus::WithdrawalDone => ("withdrawn", false),
+    }
+}
+
+/// Fails if a peer reports another program or version than this node. A release that cannot remove validators ignores the suggestion, so
+/// its operator would never see it.
+pub(super) fn require_one_release(peers: &[Peer]) -> anyhow::Result<()> {
+    // The program's name and version may be followed by a commit in brackets.
+    let release = |peer: &Peer| Some(terminal::one_line(peer.program.as_deref()?.split(" (").next()?));
+    let Some(own) = peers.iter().find(|peer| peer.is_me).and_then(release) else { return Ok(()) };
+
+    for (position, peer) in peers.iter().enumerate() {
+        if let Some(other) = release(peer).filter(|other| *other != own) {
+            bail!(
+                Explanation::new(format!(
+                    "{} runs {other}, but this node runs {own}",
+                    OperatorName::at(position)
+                ))
+                .help("Upgrade all nodes to the same release of Phalanx before you remove validators")
+            );
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_with_another_release_is_named() {
+        let check = |other: Option<&str>| {
+            let own =
+                Peer { is_me: true, program: Some("Phalanx 0.9.0 (1a2b3c4)".to_owned()), ..Peer::default() };
+            let other = Peer { program: other.map(str::to_owned), ..Peer::default() };
+            require_one_release(&[own, other]).map_err(|error| error.to_string())
+        };
+        assert_eq!(
+            [None, Some("Phalanx 0.9.0"), Some("Phalanx 0.9.0 (ffff)")].map(check),
+            [Ok(()), Ok(()), Ok(())]
+        );
+
+        for other in ["Phalanx 0.8.0", "Charon v1.11.0"] {
+            let error = check(Some(other)).expect_err("it differs");
+            assert!(
+                error.contains(&format!("operator 1 runs {other}, but this node runs Phalanx 0.9.0")),
+                "{error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! `phalanx keys new-recipient` and `export`: hand removed validators over to whoever runs them next.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Context, bail, ensure};
+use cluster::hash::hash_bytes;
+use cluster::words::count;
+use custody::{EnvelopeKey, ShareDirectory, ShareExport};
+use error_help::Explanation;
+use eth::{Epoch, Root};
+use reconfiguration::removed::{Departure, StillSigned};
+use setup::joining::fingerprint;
+use store::chain_file::ChainFile;
+use store::clock::EpochClock;
+use store::{cluster_files, directory, names};
+
+use super::removed::{self, Removal};
+use crate::arguments::KeysExport;
+use crate::errors::Help;
+use crate::{passphrase, terminal};
+
+/// A public key has about 2,000 characters.
+const MAX_RECIPIENT_BYTES: usize = 16 << 10;
+
+const ASK_FOR_PUBLIC_KEY: &str = "Ask the recipient for the .pub file from `phalanx keys new-recipient`";
+
+pub(super) fn new_recipient(file: &Path) -> anyhow::Result<ExitCode> {
+    let public_file = file.with_added_extension("pub");
+    require_new(file)?;
+    require_new(&public_file)?;
+
+    let secret = EnvelopeKey::generate();
+    let recipient = EnvelopeKey::parse(&secret).context("cannot generate a key pair")?.recipient();
+    directory::write_file(file, secret.as_bytes(), 0o600)?;
+    directory::write_file(&public_file, format!("{recipient}\n").as_bytes(), 0o644)?;
+
+    terminal::say(&format!(
+        "Wrote the secret key to {}. Keep it private: you need it for `phalanx combine`.\nSend {} to the operators, and read them this \
+         verification code by phone or in person:\n\n    {}",
+        file.display(),
+        public_file.display(),
+        verification_code(&recipient)
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
+    require_new(&arguments.file)?;
+    let recipient = read_recipient(&arguments.recipient_file)?;
+
+    let node = &arguments.removed.node;
+    let present = node.lock()?;
+    let removals = removed::find(&arguments.removed, &present)?;
+    let chain = ChainFile::of(&node.data()).known(present.definition.fork_version)?;
+    let spec = chain.context("this node does not know its network yet").help("Start the node once")?.spec;
+    let now = EpochClock::of(&spec).current_epoch();
+
+    let mut export = ShareExport::new(&spec);
+    for removal in &removals {
+        let last_epoch = last_signed(removal, &present, now)?;
+        let path = removal.shares.keystores();
+        let passphrase = passphrase::for_keystores(&path, arguments.validator_keys_password_file.as_deref())?;
+        let keystores = ShareDirectory { path: &path, passphrase: passphrase.as_ref(), key_cache: None };
+        export.add(keystores, &removal.lock, &removal.validators, last_epoch)?;
+    }
+
+    let lines = removed::lines(&removals);
+    let validators = count(lines.len(), "validator");
+    eprintln!(
+        "This will export your key shares of {validators}:\n{}\nWith a threshold of exports, the recipient has the FULL KEYS and can \
+         exit these validators or get them slashed.\nExport them for one recipient only, and compare this verification code with the \
+         recipient by phone or in person:\n\n    {}\n",
+        lines.join("\n"),
+        verification_code(&recipient)
+    );
+    if !arguments.removed.yes {
+        terminal::confirm("Does the recipient see the same code, and do you want to export?", "export")?;
+    }
+
+    let sealed = export.seal(&recipient).context("cannot encrypt the key shares")?;
+    directory::write_file(&arguments.file, &sealed, 0o600)?;
+    terminal::say(&format!(
+        "Wrote the key shares of {validators} to {}. Send this file to the recipient; nobody else can decrypt it.",
+        arguments.file.display()
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the last epoch in which the cluster can have signed for these validators. Fails if it may still sign for one.
+fn last_signed(removal: &Removal, present: &cluster::Lock, now: Epoch) -> anyhow::Result<Epoch> {
+    let in_lock =
+        present.validators.iter().map(|one| one.group_key).find(|key| removal.validators.contains(key));
+    let departure = Departure { is_in_lock: in_lock.is_some(), last_epoch: removal.shares.last_epoch() };
+
+    match (departure.last_signed(now), in_lock) {
+        (Ok(last), _) => Ok(last),
+        (Err(StillSigned::InLock), Some(key)) => bail!(removed::still_in_cluster(key)),
+        (Err(StillSigned::Until(last)), _) => bail!(
+            Explanation::new(format!("the cluster signs for these validators until the end of epoch {last}"))
+                .help("Run this command again after that epoch")
+        ),
+        (Err(_), _) => bail!(
+            Explanation::new(format!(
+                "{} is missing or damaged, so the signing history is unknown",
+                removal.shares.directory.join(names::LAST_EPOCH).display()
+            ))
+            .help("Copy that file from another operator")
+        ),
+    }
+}
+
+fn read_recipient(file: &Path) -> anyhow::Result<String> {
+    let bytes = cluster_files::read("the recipient file", file, ASK_FOR_PUBLIC_KEY, MAX_RECIPIENT_BYTES)?;
+
+    // Mail programs wrap long lines.
+    let recipient: String = cluster::text::decode(&bytes).unwrap_or_default().split_whitespace().collect();
+    ensure!(
+        EnvelopeKey::is_recipient(&recipient),
+        Explanation::new(format!("{} does not contain a recipient's public key", file.display()))
+            .help(ASK_FOR_PUBLIC_KEY)
+    );
+    Ok(recipient.to_lowercase())
+}
+
+fn verification_code(recipient: &str) -> String {
+    fingerprint(&Root(hash_bytes(recipient.as_bytes())))
+}
+
+fn require_new(file: &Path) -> anyhow::Result<()> {
+    ensure!(
+        file.symlink_metadata().is_err(),
+        Explanation::new(format!("{} already exists", file.display())).help("Choose another file name")
+    );
+    Ok(())
+}
