@@ -1,6 +1,6 @@
 //! Reads and decrypts the keystores of a directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -145,6 +145,15 @@ impl KeystoreDirectory {
     pub fn own_passwords(&self) -> (usize, usize) {
         let with = self.keystores.iter().filter(|found| found.password.is_some()).count();
         (with, self.keystores.len() - with)
+    }
+
+    /// Returns how many different salts the keystores have. Without the key cache, each takes one slow key derivation.
+    pub fn count_salts(&self) -> usize {
+        self.keystores
+            .iter()
+            .map(|found| found.keystore.json.crypto.kdf.hash())
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 
     /// Returns the number of keystores that have no password on disk, and so need the passphrase.

@@ -251,7 +251,7 @@ impl CheckedChange {
             .context("this node cannot take part in the key ceremony")?;
 
         let removal::Review { lines, mut notes, warnings, strands_validators } =
-            removal::review(pending_changes, content, chain);
+            removal::review(pending_changes, content, chain, approver.signing.validator_keys_dir.as_deref());
         notes.push(texts::NODE_LEAVES_ITS_SANDBOX.to_owned());
         Ok(CheckedChange {
             lines,

@@ -1,8 +1,11 @@
 //! What an operator reads before approving the removal of validators.
 
+use std::path::Path;
+
 use anyhow::bail;
 use cluster::OperatorName;
 use cluster::words::count;
+use custody::KeystoreDirectory;
 use diagnosis::status::Peer;
 use error_help::Explanation;
 use reconfiguration::Content;
@@ -10,7 +13,7 @@ use reconfiguration::exit_record::ExitRecord;
 use setup::suggestion::warnings::signed_exits;
 use staking::chain_view::{ChainView, ValidatorStatus};
 use store::exits::ExitStore;
-use store::names;
+use store::lock_rotation::NodePaths;
 
 use super::consent::describe_notice_period;
 use super::pending_changes::PendingChanges;
@@ -25,8 +28,8 @@ const ALL_NODES_RESTART: &str = "All nodes restart together between two slots. O
 const SMALL_CLUSTER_PAUSES: &str =
     "a cluster of two or three nodes misses the duties of up to three slots when its nodes restart together";
 
-const SLOW_START: &str = "your keystores have separate salts and the removal invalidates the key cache, so the node will need up to a second per \
-     keystore before it can sign. To avoid that, first run `phalanx keys password-files` or `phalanx keys encrypt`, and restart the node";
+/// With up to this many salts among its keystores, a node starts in time without its key cache.
+const FEW_SALTS: usize = 4;
 
 /// The text of the approval screen.
 pub(super) struct Review {
@@ -37,7 +40,12 @@ pub(super) struct Review {
     pub(super) strands_validators: bool,
 }
 
-pub(super) fn review(pending_changes: &PendingChanges<'_>, content: &Content, chain: &ChainView) -> Review {
+pub(super) fn review(
+    pending_changes: &PendingChanges<'_>,
+    content: &Content,
+    chain: &ChainView,
+    keystores: Option<&Path>,
+) -> Review {
     let lock = &pending_changes.lock;
     let removed = content.removed_validators(lock);
 
@@ -88,12 +96,21 @@ pub(super) fn review(pending_changes: &PendingChanges<'_>, content: &Content, ch
     if lock.definition.operators.len() <= 3 {
         warnings.push(SMALL_CLUSTER_PAUSES.to_owned());
     }
-    if data.path(names::KEY_CACHE).exists() {
-        warnings.push(SLOW_START.to_owned());
-    }
+    warnings.extend(slow_start(&NodePaths::new(&data, keystores).keystores));
 
     let notes = vec![when, SHARES_ARE_KEPT.to_owned(), ALL_NODES_RESTART.to_owned()];
     Review { lines, notes, warnings, strands_validators }
+}
+
+/// Returns a warning if the node will start slowly, because the removal invalidates its key cache.
+fn slow_start(keystores: &Path) -> Option<String> {
+    let salts = KeystoreDirectory::read(keystores, None).ok()?.0.count_salts();
+    (salts > FEW_SALTS).then(|| {
+        format!(
+            "your keystores have {salts} different salts, so your node may need up to {salts} seconds to unlock them after the removal. \
+             To avoid missed duties, first run `phalanx keys password-files` or `phalanx keys encrypt`, and restart the node"
+        )
+    })
 }
 
 /// Returns a label for the status, and whether such a validator has to attest now or later.
@@ -134,6 +151,27 @@ pub(super) fn require_one_release(peers: &[Peer]) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_many_salts_make_the_start_slow() {
+        let place = tempfile::tempdir().expect("a directory");
+        let keystores = place.path().join("all");
+        std::fs::create_dir(&keystores).expect("made");
+
+        for number in 1..=FEW_SALTS + 1 {
+            assert_eq!(slow_start(&keystores), None);
+
+            let own = place.path().join(number.to_string());
+            std::fs::create_dir(&own).expect("made");
+            let shares = custody::NodeShares::from(vec![
+                bls::SecretKey::from_wide_be(&[number as u8]).expect("not zero"),
+            ]);
+            shares.write_keystores(&own, custody::Protection::Insecure, None).expect("written");
+            let name = format!("keystore-{number}.json");
+            std::fs::rename(own.join("keystore-insecure-0.json"), keystores.join(name)).expect("moved");
+        }
+        assert!(slow_start(&keystores).is_some_and(|warning| warning.contains("5 different salts")));
+    }
 
     #[test]
     fn a_peer_with_another_release_is_named() {

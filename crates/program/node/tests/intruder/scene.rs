@@ -60,12 +60,15 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         let directory = place.join(format!("cluster/node{position}"));
         let (data, previous) = (DataDirectory::at(&directory), directory.join("former-locks/00000000"));
         fs::create_dir_all(previous.join(names::KEYSTORES)).expect("made");
+        fs::create_dir_all(directory.join("removed-validators/00000000/validator_keys")).expect("made");
         let others = [
             names::CONFIGURATION,
             names::LAST_START,
             names::VERSION,
             "backup.age",
             "former-locks/00000000/validator_keys/keystore-0.json",
+            "removed-validators/00000000/validator_keys/keystore-0.json",
+            "removed-validators/00000000/last-epoch",
         ];
         others
             .iter()
