@@ -1,8 +1,9 @@
 //! The arguments of `phalanx suggest`, `approve`, `decline`, `retract` and `changes`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use eth::Address;
 use staking::validator_status::Named;
 
@@ -22,8 +23,10 @@ pub(crate) enum Suggest {
         #[arg(long, value_name = "GAS")]
         gas_limit: Option<Gas>,
         /// Validator public keys or indices [default: all]
-        #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
+        #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',', conflicts_with = "from_csv")]
         validators: Vec<Named>,
+        #[command(flatten)]
+        table: FeeTable,
         #[command(flatten)]
         common: SuggestFlags,
     },
@@ -111,6 +114,25 @@ pub(crate) enum Suggest {
         #[command(flatten)]
         common: SuggestFlags,
     },
+}
+
+/// A file with a fee recipient for each validator.
+#[derive(Debug, Args)]
+pub(crate) struct FeeTable {
+    /// CSV file with the columns `validator` and `fee recipient`, in place of a single address
+    #[arg(long, value_name = "FILE", conflicts_with = "address")]
+    pub(crate) from_csv: Option<PathBuf>,
+    /// Character between the columns of --from-csv
+    #[arg(long, value_name = "NAME", default_value = "comma")]
+    pub(crate) csv_delimiter: Delimiter,
+}
+
+/// The characters that spreadsheets put between columns.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Delimiter {
+    Comma,
+    Semicolon,
+    Tab,
 }
 
 /// The list of `phalanx suggest builders`.

@@ -125,8 +125,8 @@ pub(crate) enum Fleet {
 /// What an operator can suggest in many clusters.
 #[derive(Debug, Subcommand)]
 pub(crate) enum FleetSuggest {
-    /// Change the fee recipient or gas limit for all validators
-    #[command(group = clap::ArgGroup::new("wanted").required(true).multiple(true))]
+    /// Change the fee recipient or gas limit for all validators, or for those in a CSV file
+    #[command(group = clap::ArgGroup::new("wanted").required(true).multiple(true).arg("from_csv"))]
     FeeRecipient {
         /// New fee recipient [default: unchanged]
         #[arg(value_parser = address, group = "wanted")]
@@ -134,6 +134,8 @@ pub(crate) enum FleetSuggest {
         /// Gas limit to request from builders [default: unchanged]
         #[arg(long, value_name = "GAS", group = "wanted")]
         gas_limit: Option<Gas>,
+        #[command(flatten)]
+        table: super::FeeTable,
         #[command(flatten)]
         consent: FleetConsent,
     },

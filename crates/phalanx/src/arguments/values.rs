@@ -15,7 +15,7 @@ pub(crate) use quantity::{Eth, GAS_LIMITS, Gas, Gwei, WholeEth, duration};
 pub(crate) use text::{bare, item, unquoted};
 
 /// Parses an execution layer address.
-pub(super) fn address(text: &str) -> Result<eth::Address, cluster::Error> {
+pub(crate) fn address(text: &str) -> Result<eth::Address, cluster::Error> {
     cluster::typed_address(bare(text))
 }
 

@@ -11,6 +11,7 @@ mod consent;
 mod decision;
 mod exit_directory;
 pub(super) mod exit_files;
+pub(super) mod fee_table;
 mod invite;
 mod list;
 pub(super) mod nicknames;
@@ -28,7 +29,7 @@ pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::{Draft, draft, draft_removal, keeps_the_builders};
+pub(super) use suggest::{Draft, draft, draft_fee_table, draft_removal, keeps_the_builders};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::ConsentFlags;

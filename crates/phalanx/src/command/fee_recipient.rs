@@ -24,6 +24,7 @@ use holding::Holding;
 
 pub(super) use after_edit::report_after_edit;
 pub(crate) use apply::apply;
+pub(super) use changes::has_several_new_recipients;
 pub(super) use review::{Change, Fees, Review};
 pub(crate) use sign::sign;
 

@@ -4,6 +4,7 @@
 mod approvals;
 mod builders;
 mod consequences;
+mod fee_tables;
 mod newcomers;
 mod removals;
 mod reruns;

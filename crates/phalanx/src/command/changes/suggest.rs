@@ -16,10 +16,11 @@ use store::clock::unix_now;
 
 use super::builders;
 use super::consent::{self, CheckedChange, CheckedSuggestion};
+use super::fee_table::{self, Row};
 use super::pending_changes::PendingChanges;
 use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
-use crate::command::fee_recipient::Fees;
+use crate::command::fee_recipient::{Change, Fees, Review};
 
 /// The result of preparing a cluster change that the operator has requested. It says whether the operator must approve the change, wait for
 /// the rest of the cluster, or do nothing.
@@ -46,8 +47,12 @@ pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>)
 /// for requesting pre-signed exit files, which have their own code paths.
 pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>> {
     match arguments {
-        Suggest::FeeRecipient { address, gas_limit, validators, common } => {
-            fee_recipient(common, validators, *address, gas_limit.map(|gas| gas.0))
+        Suggest::FeeRecipient { address, gas_limit, validators, table, common } => {
+            let gas_limit = gas_limit.map(|gas| gas.0);
+            match fee_table::read(table)? {
+                Some(rows) => draft_fee_table(common, &rows, gas_limit),
+                None => fee_recipient(common, validators, *address, gas_limit),
+            }
         }
         Suggest::Builders { list, common } => {
             let builders = list.all().map(|named| named.0.clone()).collect();
@@ -162,7 +167,8 @@ fn fee_recipient<'a>(
 ) -> anyhow::Result<Draft<'a>> {
     ensure!(
         address.is_some() || gas_limit.is_some(),
-        Explanation::new("there is nothing to change").help("add an address, --gas-limit or both")
+        Explanation::new("there is nothing to change")
+            .help("add an address, --gas-limit or both, or use --from-csv")
     );
     ensure!(address != Some(Address::ZERO), "no one controls the zero address, so the fees would be lost");
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
@@ -175,6 +181,53 @@ fn fee_recipient<'a>(
     if let Err(has_these_values) = fees.require_difference(&change) {
         return Ok(Draft::Needless(has_these_values));
     }
+    submit_fees(pending_changes, flags, &change, review)
+}
+
+/// Drafts one suggestion that gives each validator in `rows` its fee recipient. Leaves out the validators for which nothing changes.
+pub(in crate::command) fn draft_fee_table<'a>(
+    flags: &'a SuggestFlags,
+    rows: &[Row],
+    gas_limit: Option<u64>,
+) -> anyhow::Result<Draft<'a>> {
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let has_index = rows.iter().any(|row| matches!(row.validator, Named::Index(_)));
+    let chain = if has_index { Some(consent::chain(&pending_changes, &flags.approver)?) } else { None };
+
+    let positions = positions(&pending_changes);
+    let mut by_key = BTreeMap::<GroupKey, &Row>::new();
+    for row in rows {
+        let key = key_of(row.validator, &positions, chain.as_ref())
+            .with_context(|| format!("line {}", row.line))?;
+        let first = by_key.entry(key).or_insert(row);
+        ensure!(
+            first.fee_recipient == row.fee_recipient,
+            Explanation::new(format!(
+                "lines {} and {} give {} different fee recipients",
+                first.line, row.line, row.validator
+            ))
+            .help("Delete one of them")
+        );
+    }
+
+    let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
+    let change =
+        fees.change_each(by_key.iter().map(|(key, row)| (*key, Some(row.fee_recipient))), gas_limit)?;
+    if let Err(has_these_values) = fees.require_difference(&change) {
+        return Ok(Draft::Needless(has_these_values));
+    }
+
+    let change = fees.only_differences(change);
+    let review = fees.review(&change, true)?;
+    submit_fees(pending_changes, flags, &change, review)
+}
+
+fn submit_fees<'a>(
+    pending_changes: PendingChanges<'a>,
+    flags: &SuggestFlags,
+    change: &Change,
+    review: Review,
+) -> anyhow::Result<Draft<'a>> {
     let positions = positions(&pending_changes);
     let mut groups = BTreeMap::<_, BTreeSet<u32>>::new();
     for message in &change.messages {
@@ -243,7 +296,15 @@ pub(super) fn keys(
     chain: Option<&ChainView>,
 ) -> anyhow::Result<BTreeSet<GroupKey>> {
     let positions = positions(pending_changes);
-    let key = |named: &Named| match *named {
+    named.iter().map(|named| key_of(*named, &positions, chain)).collect()
+}
+
+fn key_of(
+    named: Named,
+    positions: &BTreeMap<GroupKey, u32>,
+    chain: Option<&ChainView>,
+) -> anyhow::Result<GroupKey> {
+    match named {
         Named::Key(key) if positions.contains_key(&key) => Ok(key),
         Named::Key(key) => {
             bail!("{key} is not a validator in this cluster; see `phalanx validators`")
@@ -254,8 +315,7 @@ pub(super) fn keys(
                 format!("no validator in this cluster has index {index}; see `phalanx validators`")
             })
         }
-    };
-    named.iter().map(key).collect()
+    }
 }
 
 pub(super) fn positions(pending_changes: &PendingChanges<'_>) -> BTreeMap<GroupKey, u32> {

@@ -62,6 +62,7 @@ pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)])
         let change = ((old.fee_recipient, new.fee_recipient), (old.gas_limit, new.gas_limit));
         changes.entry(change).or_default().push(new.pubkey);
     }
+    let is_split = has_several_new_recipients(pairs);
     let mut lines = Vec::new();
     for ((recipients, gas_limits), keys) in changes {
         lines.push(format!(
@@ -70,11 +71,19 @@ pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)])
             step((shown_address(recipients.0), shown_address(recipients.1))),
             step(gas_limits)
         ));
-        if keys.len() <= MAX_LISTED {
+        if keys.len() <= MAX_LISTED || is_split {
             lines.extend(keys.iter().map(|key| format!("  {key}")));
         }
     }
     lines.join("\n")
+}
+
+/// Whether validators move to different fee recipients. An approver then has to see which validator gets which.
+pub(in crate::command) fn has_several_new_recipients(
+    pairs: &[(ValidatorRegistration, ValidatorRegistration)],
+) -> bool {
+    let redirected = pairs.iter().filter(|(old, new)| old.fee_recipient != new.fee_recipient);
+    redirected.map(|(_, new)| new.fee_recipient).collect::<BTreeSet<_>>().len() > 1
 }
 
 fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
@@ -145,6 +154,12 @@ mod tests {
              60 → 61\n  {key}"
         );
         assert_eq!(in_words(&pairs), expected);
+    }
+
+    #[test]
+    fn every_validator_is_listed_if_they_move_to_different_addresses() {
+        let pairs: Vec<_> = (0..10).map(|one| (message(one, 1, 60), message(one, 2 + one % 2, 60))).collect();
+        assert_eq!(in_words(&pairs).lines().count(), 2 + 10);
     }
 
     #[test]

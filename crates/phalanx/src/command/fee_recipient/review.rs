@@ -71,16 +71,25 @@ impl<'a> Fees<'a> {
         fee_recipient: Option<Address>,
         gas_limit: Option<u64>,
     ) -> anyhow::Result<Change> {
+        let wanted = if named.is_empty() { self.holding().keys().copied().collect() } else { named.to_vec() };
+        self.change_each(wanted.into_iter().map(|key| (key, fee_recipient)), gas_limit)
+    }
+
+    /// Like [`Fees::change`], with a separate fee recipient for each validator.
+    pub(in crate::command) fn change_each(
+        &self,
+        wanted: impl Iterator<Item = (GroupKey, Option<Address>)>,
+        gas_limit: Option<u64>,
+    ) -> anyhow::Result<Change> {
         if gas_limit == Some(DEFAULT_GAS_LIMIT) {
             eprintln!(
                 "note: {DEFAULT_GAS_LIMIT} is the default, so after the Gloas fork it will follow the network's gas limit schedule. \
                  Any other value stays fixed"
             );
         }
-        let wanted = if named.is_empty() { self.holding().keys().copied().collect() } else { named.to_vec() };
         let now = store::clock::unix_now();
         let mut change = Change::default();
-        for key in wanted {
+        for (key, fee_recipient) in wanted {
             let known = self.holding.known(key.0)?;
             change.messages.push(ValidatorRegistration {
                 fee_recipient: fee_recipient.unwrap_or(known.fee_recipient),
@@ -147,12 +156,21 @@ impl<'a> Fees<'a> {
 
     /// Refuses a change that leaves every value as it is.
     pub(in crate::command) fn require_difference(&self, change: &Change) -> anyhow::Result<()> {
-        let values = |one: &ValidatorRegistration| (one.fee_recipient, one.gas_limit);
-        let differs = |new: &ValidatorRegistration| self.holding.of(new).map(values) != Some(values(new));
         ensure!(
-            change.messages.iter().any(differs),
+            change.messages.iter().any(|new| self.differs(new)),
             "nothing to change: the validators already have these values"
         );
         Ok(())
+    }
+
+    /// Leaves out the validators that already have their new values.
+    pub(in crate::command) fn only_differences(&self, mut change: Change) -> Change {
+        change.messages.retain(|new| self.differs(new));
+        change
+    }
+
+    fn differs(&self, new: &ValidatorRegistration) -> bool {
+        let values = |one: &ValidatorRegistration| (one.fee_recipient, one.gas_limit);
+        self.holding.of(new).map(values) != Some(values(new))
     }
 }

@@ -15,10 +15,10 @@ use staking::validator_status::Named;
 
 use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
-use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest};
+use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::nicknames::Nicknames;
-use crate::command::changes::{self, CheckedSuggestion, Draft, Invited, Summary};
+use crate::command::changes::{self, CheckedSuggestion, Draft, Invited, Summary, fee_table};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -30,8 +30,23 @@ type Resolved = (String, anyhow::Result<Command>);
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     // The named validators that no cluster has been seen to have.
     let mut unfound = BTreeSet::new();
+    let mut fee_rows = None;
     let (mut words, consent) = match arguments {
-        FleetSuggest::FeeRecipient { address, gas_limit, consent } => {
+        FleetSuggest::FeeRecipient { address, gas_limit, table, consent } => {
+            fee_rows = fee_table::read(table)?;
+            for row in fee_rows.iter().flatten() {
+                let Named::Key(key) = row.validator else {
+                    bail!(
+                        Explanation::new(format!(
+                            "line {} has a validator index, but a fleet needs public keys",
+                            row.line
+                        ))
+                        .help("`phalanx validators` shows both")
+                    )
+                };
+                unfound.insert(key);
+            }
+
             let values = address
                 .map(cluster::shown_address)
                 .into_iter()
@@ -88,16 +103,21 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
                 Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
             }
             Suggest::RemoveValidators { validators, common, withdrawn: false } => {
-                let lock = common.approver.node.lock()?;
-                let keys = lock.validators.iter().map(|validator| validator.group_key);
-                let own: Vec<GroupKey> = keys.filter(|key| validators.contains(&Named::Key(*key))).collect();
-                if own.is_empty() {
+                let own = own_validators(common, &mut unfound)?;
+                let named: Vec<Named> = validators.iter().copied().filter(|named| own(named)).collect();
+                if named.is_empty() {
                     return Ok(Vec::new());
                 }
-
-                unfound.retain(|key| !own.contains(key));
-                let named: Vec<Named> = own.into_iter().map(Named::Key).collect();
                 Ok(earlier.note_draft(name, changes::draft_removal(common, &named)?))
+            }
+            Suggest::FeeRecipient { gas_limit, common, .. } if let Some(rows) = &fee_rows => {
+                let own = own_validators(common, &mut unfound)?;
+                let rows: Vec<_> = rows.iter().copied().filter(|row| own(&row.validator)).collect();
+                if rows.is_empty() {
+                    return Ok(Vec::new());
+                }
+                Ok(earlier
+                    .note_draft(name, changes::draft_fee_table(common, &rows, gas_limit.map(|gas| gas.0))?))
             }
             suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
         }
@@ -119,6 +139,18 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
         ))?;
     }
     Ok(outcome.code())
+}
+
+/// Returns a test for whether a public key belongs to this node's cluster, and takes that cluster's validators out of `unfound`.
+fn own_validators(
+    flags: &SuggestFlags,
+    unfound: &mut BTreeSet<GroupKey>,
+) -> anyhow::Result<impl Fn(&Named) -> bool + use<>> {
+    let lock = flags.approver.node.lock()?;
+    let own: BTreeSet<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
+
+    unfound.retain(|key| !own.contains(key));
+    Ok(move |named: &Named| matches!(named, Named::Key(key) if own.contains(key)))
 }
 
 /// The progress of a change that `phalanx fleet suggest` requests in several clusters, including the work of earlier runs of the same

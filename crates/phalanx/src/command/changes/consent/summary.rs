@@ -10,6 +10,7 @@ use reconfiguration::Content;
 use super::CheckedSuggestion;
 use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::screen;
+use crate::command::fee_recipient::has_several_new_recipients;
 
 /// The summary of one suggested cluster change. `phalanx fleet` shows it when the operator approves changes in several clusters at once.
 pub(in crate::command) struct Summary {
@@ -54,8 +55,11 @@ impl CheckedSuggestion<'_> {
             Content::Builders(_) | Content::Exit { .. } | Content::RemoveValidators(_) => {
                 lines.extend(self.checked.lines.clone())
             }
-            // The operator has to see which validators they are, if others of the cluster keep their fees.
-            Content::Fees { .. } if content.validator_positions().len() < lock.validators.len() => {
+            // The operator has to see which validators they are, unless all of the cluster's get the same fees.
+            Content::Fees { .. }
+                if content.validator_positions().len() < lock.validators.len()
+                    || has_several_new_recipients(&self.checked.fee_changes) =>
+            {
                 lines.extend(self.checked.lines.clone());
             }
             Content::Fees { .. } | Content::ExitFiles { .. } | Content::Validators(_) => {}
