@@ -1,14 +1,17 @@
 //! Records the progress and outcome of each duty in recent epochs, step by step.
 
+mod planned;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Assignment, BeaconNodeId, Duty, DutyKind, EngineEvent, EpochDuties, Input, Lead, Reason, Time};
+use duty::{Assignment, BeaconNodeId, Duty, DutyKind, EngineEvent, Input, Lead, Reason, Time};
 use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::planned::Planned;
 use crate::status::Outcome;
 
 /// Epochs whose duties are kept: the current one and the two before.
@@ -256,17 +259,6 @@ impl Inclusion {
     }
 }
 
-/// The validators' scheduled duties for one epoch, as reported by the beacon node.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Planned {
-    pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,
-    pub(crate) attesting: BTreeSet<Slot>,
-    pub(crate) payload_votes: BTreeSet<Slot>,
-    pub(crate) sync_members: usize,
-    /// The kinds of duties for which the beacon node has not yet returned this epoch's schedule.
-    pub(crate) unknown: BTreeSet<DutyKind>,
-}
-
 impl History {
     /// The history of a node that started at this time.
     pub(crate) fn since(started: Time) -> History {
@@ -424,30 +416,6 @@ impl History {
         let steps = self.duties.entry(duty).or_default();
         steps.are_peers_excused |= is_before_start || is_ahead;
         note(steps, at_ms);
-        self.count_change();
-    }
-
-    fn plan(&mut self, duties: &EpochDuties) {
-        let first = || Planned { unknown: duties.unknown.clone(), ..Planned::default() };
-        let planned = self.planned.entry(duties.epoch).or_insert_with(first);
-        // As in the engine, known duties are kept if a response omits their kind.
-        let is_reported = |kind| !duties.unknown.contains(&kind);
-        planned.unknown.retain(|kind| !is_reported(*kind));
-        if is_reported(DutyKind::Proposer) {
-            planned.proposals = duties.proposers.iter().map(|duty| (duty.slot, duty.validator)).collect();
-        }
-        if is_reported(DutyKind::Attester) {
-            planned.attesting = duties.attesters.iter().map(|duty| duty.slot).collect();
-        }
-        if is_reported(DutyKind::PayloadAttestation) {
-            planned.payload_votes = duties.payload_committee.iter().map(|duty| duty.slot).collect();
-        }
-        if is_reported(DutyKind::SyncMessage) {
-            planned.sync_members = duties.sync_members.len();
-        }
-        while self.planned.len() > EPOCHS as usize {
-            self.planned.pop_first();
-        }
         self.count_change();
     }
 }

@@ -16,6 +16,7 @@ mod shares;
 mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 use eth::{Epoch, Slot, Spec};
 use qbft::{PeerIndex, Time};
@@ -95,6 +96,14 @@ struct Turn {
     /// Whether this node has already asked its peers, for the restart planned in `slot`, if they can keep signing without it. Postponing
     /// the restart to a later slot resets this flag, so that the node asks again.
     has_requested: bool,
+    /// Whether the node has compared this turn with later ones. It does so only once, so that changing duties cannot delay it for ever.
+    is_quietest: bool,
+}
+
+impl Turn {
+    fn new(slot: Slot) -> Turn {
+        Turn { slot, postponements: 0, left_to_blocks: 0, has_requested: false, is_quietest: false }
+    }
 }
 
 impl Lifecycle {
@@ -414,12 +423,7 @@ impl Lifecycle {
         if !may_schedule {
             return false;
         }
-        let mut turn = self.turn.unwrap_or(Turn {
-            slot: next_own_slot,
-            postponements: 0,
-            left_to_blocks: 0,
-            has_requested: false,
-        });
+        let mut turn = self.turn.unwrap_or(Turn::new(next_own_slot));
         // The whole epoch is this node's turn.
         let next_try = Slot(self.spec.slot_at_ns(facts.now.0).0 + 1);
         let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, next_try, facts, step);
@@ -443,8 +447,7 @@ impl Lifecycle {
         let nodes = facts.operators.len();
         let now = self.spec.slot_at_ns(facts.now.0);
         let next_own_slot = switch::own_slot(self.me, nodes, now);
-        let mut first_turn =
-            Turn { slot: next_own_slot, postponements: 0, left_to_blocks: 0, has_requested: false };
+        let mut first_turn = Turn::new(next_own_slot);
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
             // The cluster cannot reach the threshold without this node, even if all peers are up. Postponing cannot help, so mark all
@@ -454,11 +457,31 @@ impl Lifecycle {
         // Keep the turn that an earlier call has planned, if there is one.
         let mut turn = self.restart.unwrap_or(first_turn);
         let is_due = self.poll_turn(&mut turn, next_own_slot, next_own_slot, facts, step);
-        if is_due {
+        if is_due && !self.move_to_quieter_turn(&mut turn, now, facts) {
             step.actions.push(Action::Restart);
         }
         step.findings.waiting = Some(Waiting::Restart(turn.slot));
         self.restart = Some(turn);
+    }
+
+    /// If the cluster cannot sign during this node's restart, moves `turn` to the node's turn with the fewest duties, at most an epoch
+    /// after `now`. Returns whether it moved.
+    fn move_to_quieter_turn(&self, turn: &mut Turn, now: Slot, facts: &Facts<'_>) -> bool {
+        if turn.is_quietest || !self.is_needed_for_threshold(facts) {
+            return false;
+        }
+        turn.is_quietest = true;
+
+        let next = |slot: &Slot| Some(switch::own_slot(self.me, facts.operators.len(), *slot));
+        let turns =
+            successors(Some(now), next).take_while(|slot| slot.0 <= now.0 + self.spec.slots_per_epoch);
+        match switch::quietest_turn(turns, facts.proposals, facts.attestations) {
+            Some(slot) if slot != now => {
+                *turn = Turn { slot, has_requested: false, ..*turn };
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Returns true if this node may now do its planned restart. Nodes take turns to restart, so that the cluster keeps signing, and

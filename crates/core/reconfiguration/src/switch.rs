@@ -4,7 +4,7 @@
 mod fork_restart;
 mod operations;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
@@ -35,6 +35,21 @@ pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 /// restart is slow.
 pub fn restart_meets_proposal(slot: Slot, proposals: &BTreeSet<Slot>) -> bool {
     proposals.range(Slot(slot.0 + 1)..=Slot(slot.0 + 2)).next().is_some()
+}
+
+/// Returns the earliest of the `turns` in which a restart puts the fewest duties at risk. A block outweighs any number of attestations.
+///
+/// `attestations` has a count for every slot whose duties are known. The search ends where that knowledge does.
+pub fn quietest_turn(
+    turns: impl Iterator<Item = Slot>,
+    proposals: &BTreeSet<Slot>,
+    attestations: &BTreeMap<Slot, usize>,
+) -> Option<Slot> {
+    let at_risk = |turn: Slot| {
+        let count = attestations.get(&Slot(turn.0 + 1))? + attestations.get(&Slot(turn.0 + 2))?;
+        Some((restart_meets_proposal(turn, proposals), count, turn))
+    };
+    turns.map_while(at_risk).min().map(|(.., turn)| turn)
 }
 
 /// Whether this node's pending voluntary exits survive a resharing. An exit is pending if this node has signed it, but fewer than a

@@ -100,6 +100,7 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                 warnings.extend(whole_keys(&lock.definition, &after));
                 warnings.extend(lost_margin(&lock.definition, &after));
             }
+            warnings.extend(restarts_below_threshold(lock, content));
         }
     }
 
@@ -265,6 +266,18 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     ))
 }
 
+/// Returns a warning if the cluster depends on a departing operator while each other node restarts for the key ceremony.
+pub fn restarts_below_threshold(lock: &Lock, content: &Content) -> Option<String> {
+    let operators = (0..=u8::MAX).map(PeerIndex).take(lock.definition.operators.len());
+    let (leaving, staying): (Vec<_>, Vec<_>) = operators.partition(|operator| content.removes(*operator));
+
+    (!leaving.is_empty() && staying.len() as u64 <= lock.definition.threshold).then(|| {
+        "if a departing operator's node is offline, the cluster may be unable to sign while yours restarts for the key ceremony. Your \
+         node picks a moment with few duties, but a slow restart can cost up to an epoch of duties"
+            .to_owned()
+    })
+}
+
 /// Returns a warning for each way in which a change of the cluster's operators exposes the validators' full private keys:
 ///
 /// - The signing threshold drops to 1, so a single key share is the full key.
@@ -333,6 +346,20 @@ mod tests {
         assert!(warns(fees(0)) && !warns(fees(1)));
         assert!(warns(Content::Validators(vec![group(vaults.withdrawal, other)])));
         assert!(!warns(Content::Validators(groups.into())));
+    }
+
+    #[test]
+    fn restarts_are_a_risk_only_if_the_remaining_operators_have_none_to_spare() {
+        let mut lock = fixtures::cluster().lock;
+        let removal = Content::RemoveOperators { leaving: vec![3], helping: Vec::new(), threshold: None };
+        assert!(
+            details(&lock, &BuilderList::default(), &removal).concat().contains("up to an epoch of duties")
+        );
+        assert_eq!(restarts_below_threshold(&lock, &Content::NewShares), None);
+
+        lock.definition.operators.extend_from_within(..3);
+        lock.definition.threshold = 5;
+        assert_eq!(restarts_below_threshold(&lock, &removal), None);
     }
 
     #[test]

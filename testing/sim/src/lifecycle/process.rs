@@ -68,6 +68,7 @@ impl World {
             operators: &operators,
             is_idle: false,
             proposals: &Default::default(),
+            attestations: &Default::default(),
             brake: brake.record(),
             leaves_after: machine.disk.leaves_after,
         });

@@ -32,6 +32,8 @@ pub struct Facts<'a> {
     pub is_idle: bool,
     /// The known upcoming slots in which the cluster proposes a block.
     pub proposals: &'a BTreeSet<eth::Slot>,
+    /// How many validators attest in each slot whose duties are known. Only needed while `disk.needs_restart` is set.
+    pub attestations: &'a BTreeMap<eth::Slot, usize>,
     /// The state of the duty engine's brake.
     pub brake: &'a BrakeRecord,
     /// If a completed cluster change has removed this node's operator: the last epoch in which this node may sign before it leaves the

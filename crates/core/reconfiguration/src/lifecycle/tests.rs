@@ -28,6 +28,7 @@ struct Node {
     operators: BTreeMap<PeerIndex, Operator>,
     brake: BrakeRecord,
     proposals: BTreeSet<Slot>,
+    attestations: BTreeMap<Slot, usize>,
     leaves_after: Option<Epoch>,
 }
 
@@ -74,6 +75,7 @@ impl Node {
                 .collect(),
             brake: BrakeRecord::default(),
             proposals: BTreeSet::new(),
+            attestations: BTreeMap::new(),
             leaves_after: None,
         }
     }
@@ -90,7 +92,7 @@ impl Node {
     }
 
     fn step(&mut self, now: Time) -> Step {
-        let Node { lifecycle, disk, proofs, operators, brake, proposals, leaves_after } = self;
+        let Node { lifecycle, disk, proofs, operators, brake, proposals, attestations, leaves_after } = self;
         lifecycle.step(&Facts {
             now,
             unix_s: 0,
@@ -99,6 +101,7 @@ impl Node {
             operators,
             is_idle: false,
             proposals,
+            attestations,
             brake,
             leaves_after: *leaves_after,
         })
@@ -285,7 +288,7 @@ fn the_brake_is_stored_until_the_disk_has_it_and_an_acknowledgement_reaches_the_
 
 /// The first slot in whose quiet moment the node restarts.
 fn restart_slot(node: &mut Node, from: i64) -> Option<i64> {
-    (from..from + 30).find(|slot| node.step(quiet(*slot)).actions.contains(&Action::Restart))
+    (from..from + 60).find(|slot| node.step(quiet(*slot)).actions.contains(&Action::Restart))
 }
 
 #[test]
@@ -316,6 +319,39 @@ fn operators_who_approve_at_once_restart_two_slots_apart_and_not_while_they_are_
     assert_eq!(declining.step(quiet(98)).findings.waiting, Some(Waiting::Restart(Slot(100))));
     declining.disk.needs_restart = false;
     assert_eq!(restart_slot(&mut declining, 99), None);
+}
+
+#[test]
+fn a_node_that_the_cluster_needs_restarts_in_the_turn_with_the_fewest_duties() {
+    // Its turns are every eighth slot, and it has run out of postponements in slot 120.
+    let node = |known_until: u64, quiet_slots: &[u64]| {
+        let mut node = Node::new(Markers::default());
+        node.disk.needs_restart = true;
+        node.operator(1).is_connected = false;
+        let count = |slot| if quiet_slots.contains(&slot) { 1 } else { 3 };
+        node.attestations = (96..known_until).map(|slot| (Slot(slot), count(slot))).collect();
+        node
+    };
+
+    for (known_until, quiet_slots, expected, why) in [
+        (192, &[][..], 120, "no turn is better"),
+        (192, &[129, 137, 138, 145, 146], 136, "the first of the best"),
+        (192, &[133, 134], 120, "another node's turn"),
+        (192, &[161, 162], 120, "more than an epoch away"),
+        (128, &[], 120, "unknown duties are not few"),
+    ] {
+        assert_eq!(restart_slot(&mut node(known_until, quiet_slots), 98), Some(expected), "{why}");
+    }
+
+    let mut proposing = Node { proposals: [Slot(137)].into(), ..node(192, &[129, 137, 138]) };
+    assert_eq!(restart_slot(&mut proposing, 98), Some(128));
+
+    let mut moved_once = node(192, &[129, 161, 162]);
+    assert_eq!(restart_slot(&mut moved_once, 98), Some(128));
+
+    let mut spare = node(192, &[113, 114]);
+    spare.operator(1).is_connected = true;
+    assert_eq!(restart_slot(&mut spare, 98), Some(104));
 }
 
 #[test]

@@ -335,6 +335,7 @@ impl CheckedChange {
         let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
+        self.warnings.extend(setup::suggestion::restarts_below_threshold(lock, content));
         // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
         // its signers expected.
         let keeps_partial_exits =

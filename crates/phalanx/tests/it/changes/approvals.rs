@@ -97,7 +97,7 @@ fn kinds() -> Vec<Kind> {
         ceremony(Content::NewShares, &["reshare the validator keys"]),
         ceremony(
             Content::ReplaceOperator { leaving: 0, joining: newcomer.clone() },
-            &[") leaves", "joins as operator 0"],
+            &[") leaves", "joins as operator 0", "up to an epoch of duties"],
         ),
         ceremony(Content::AddOperators(vec![newcomer]), &["joins as operator 4", "3 of 4 → 4 of 5"]),
         ceremony(

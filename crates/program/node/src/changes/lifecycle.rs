@@ -6,6 +6,7 @@ mod keys;
 mod reading;
 mod texts;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -56,6 +57,10 @@ pub(super) async fn run(
     let mut next_snapshot = Fuse::<BoxFuture<'_, Snapshot>>::terminated();
     let mut tick = ticks::next(TICK);
     loop {
+        let attestations = match snapshot.disk.needs_restart {
+            true => context.status.read(|state| state.history.attestations_by_slot(&context.spec)),
+            false => BTreeMap::new(),
+        };
         let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
             now: context.clock.now(),
             unix_s: unix_now(),
@@ -64,6 +69,7 @@ pub(super) async fn run(
             operators: &context.peer_reports.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             proposals: &context.chain.state.proposals.lock().clone(),
+            attestations: &attestations,
             brake: &brake.borrow_and_update().clone(),
             leaves_after: *context.leaves_after.lock(),
         });
