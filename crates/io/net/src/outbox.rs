@@ -57,14 +57,12 @@ impl Outbox {
         Outbox { limit, queue: Mutex::default(), arrived: Notify::new() }
     }
 
-    /// Adds a message. If the queue is full, it drops expired messages, then those that expire first.
+    /// Adds a message, and drops the expired ones, because nothing pops them while the peer is offline. If the queue is still full, it drops
+    /// those that expire first.
     pub(crate) fn push(&self, message: QueuedMessage, now: Instant) -> Dropped {
         let mut queue = self.queue.lock();
-        let mut dropped = Dropped::default();
         queue.push(message);
-        if queue.exceeds(&self.limit) {
-            dropped.expired = queue.drop_expired(now);
-        }
+        let mut dropped = Dropped { expired: queue.drop_expired(now), overflowed: 0 };
         while queue.exceeds(&self.limit) && queue.pop().is_some() {
             dropped.overflowed += 1;
         }
@@ -203,10 +201,21 @@ mod tests {
     fn a_full_queue_drops_expired_messages_first() {
         let outbox = Outbox::new(2, 1024);
         let now = Instant::now();
-        let later = now + Duration::from_secs(1);
-        outbox.push(message(1, later), now);
-        outbox.push(message(2, now), now);
-        assert_eq!(outbox.push(message(3, later), now), Dropped { expired: 1, overflowed: 0 });
+        let after = |seconds| now + Duration::from_secs(seconds);
+        outbox.push(message(1, after(2)), now);
+        outbox.push(message(2, after(1)), now);
+        assert_eq!(outbox.push(message(3, after(2)), after(1)), Dropped { expired: 1, overflowed: 0 });
         assert_eq!(first_byte(outbox.pop(now).0), 1);
+    }
+
+    #[test]
+    fn the_queue_of_an_offline_peer_holds_only_messages_that_are_still_useful() {
+        let outbox = Outbox::new(16_384, 1 << 20);
+        let start = Instant::now();
+        for slot in 0..7_200 {
+            let now = start + Duration::from_secs(12 * slot);
+            outbox.push(message(0, now + Duration::from_secs(384)), now);
+        }
+        assert_eq!(outbox.queue.lock().messages.len(), 32);
     }
 }
