@@ -83,6 +83,8 @@ pub struct Limits {
     pub ping_interval: Duration,
     /// The ping interval while the peer's messages already show that it is alive. These pings keep NAT mappings open and measure latency.
     pub quiet_ping_interval: Duration,
+    /// The ping interval while both nodes pause between their statuses. A QUIC connection has more frequent keep-alives of its own.
+    pub resting_ping_interval: Duration,
     /// How long a ping may take.
     pub ping_timeout: Duration,
     /// How overdue a ping response may be before messages move to another connection to the peer, if there is one.
@@ -149,6 +151,7 @@ impl Default for Limits {
             circuit_renewal: Duration::from_secs(50 * 60),
             ping_interval: Duration::from_secs(1),
             quiet_ping_interval: Duration::from_secs(15),
+            resting_ping_interval: Duration::from_secs(60),
             ping_timeout: Duration::from_secs(4),
             ping_lateness: Duration::from_secs(2),
             ping_failures: 2,

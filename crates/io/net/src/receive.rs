@@ -78,7 +78,7 @@ impl MessageReceiver {
         from: PeerIndex,
         class: Class,
         stream: &mut libp2p::Stream,
-        traffic: Option<TrafficRecorder>,
+        mut traffic: Option<TrafficRecorder>,
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
@@ -107,7 +107,7 @@ impl MessageReceiver {
                 }
             };
             let handled = timeout_at(deadline, handling).await.unwrap_or(Err(PeerFault::Overrun(class)));
-            if let Some(traffic) = &traffic {
+            if let Some(traffic) = &mut traffic {
                 let pause = handled.as_ref().ok().copied().flatten();
                 traffic
                     .message_arrived(opened, pause.map(|pause| pause.min(self.limits.quiet_ping_interval)));

@@ -291,7 +291,6 @@ impl Driver {
                 }
                 () = traffic.pause_ended() => {
                     ticked = Instant::now();
-                    self.connections.values_mut().for_each(Links::doubt_all);
                     self.on_tick();
                 }
                 () = until(due) => self.dial_due(),

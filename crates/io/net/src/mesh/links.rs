@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
@@ -14,6 +15,9 @@ use super::sightings::Sighting;
 use crate::address::Transport;
 use crate::limits::Limits;
 use crate::streams::Arrivals;
+
+/// The time that each connection has to respond to a ping after a rest, before messages may move to another.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(450);
 
 /// The route of a connection: direct or relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,6 +172,8 @@ pub(super) struct Links {
     /// When the current session with the peer started. A new session starts whenever messages may have been lost, for example after a
     /// reconnect. The tasks that send to the peer then resend their recent messages.
     session: Option<Instant>,
+    /// Whether both nodes pause between their statuses.
+    is_resting: bool,
 }
 
 /// The reason why earlier messages to a peer may have been lost. Each such event starts a new *session* with the peer. The sending tasks
@@ -282,6 +288,17 @@ impl Links {
         }
         let is_recent = |at: &Instant| now <= *at + limits.ping_interval * 3 / 2;
 
+        let was_resting = self.is_resting;
+        self.is_resting = self.pause_end().is_some();
+        if was_resting && !self.is_resting {
+            self.probe_all(now, limits);
+        }
+
+        // A peer pauses only while it hears this node, so its statuses then prove both directions, whichever connections they take.
+        let in_rest = self.current_receiver().and_then(|link| link.last_message).filter(|_| self.is_resting);
+        let held_for =
+            if self.is_resting { limits.resting_ping_interval } else { limits.quiet_ping_interval };
+
         // Whatever blocks the way out on a used connection may block the spares too, while the peer's messages still arrive.
         let is_sending_in_doubt = self.all.iter().any(|link| {
             let is_pinged = link.is_used && link.pinging == Pinging::Continuously;
@@ -296,12 +313,11 @@ impl Links {
 
         let mut changes = Vec::new();
         for link in self.all.iter_mut().filter(|link| link.last_alive.is_some()) {
-            // Only TCP stalls as soon as one direction fails. Over QUIC or a relay, arriving messages say nothing about the way out. But
-            // a peer pauses only while it hears this node.
+            // Only TCP stalls as soon as one direction fails. Over QUIC or a relay, arriving messages say nothing about the way out.
             let evidence = match (link.is_used, link.route) {
                 (false, _) => on_any_connection,
-                (true, Route::Direct(Transport::Tcp)) => link.last_message,
-                (true, _) => link.last_message.filter(|_| link.pause_end.is_some()),
+                (true, Route::Direct(Transport::Tcp)) => link.last_message.max(in_rest),
+                (true, _) => in_rest,
             };
             let evidence = evidence.filter(is_recent);
 
@@ -310,7 +326,7 @@ impl Links {
             }
             let (pinging, pace) = match (link.pinging, evidence) {
                 (Pinging::Continuously, None) | (Pinging::Once, Some(_)) => continue,
-                (Pinging::Held(since), Some(_)) if now < since + limits.quiet_ping_interval => continue,
+                (Pinging::Held(since), Some(_)) if now < since + held_for => continue,
                 (_, Some(_)) => (Pinging::Once, Pace::Once),
                 (_, None) => (Pinging::Continuously, Pace::Continuous),
             };
@@ -321,8 +337,12 @@ impl Links {
     }
 
     /// Has every connection pinged once more, so that messages move to a spare at once if only that one responds.
-    pub(super) fn doubt_all(&mut self) {
-        self.all.iter_mut().for_each(Link::doubt);
+    fn probe_all(&mut self, now: Instant, limits: &Limits) {
+        let late_after_probe = (now + PROBE_TIMEOUT).checked_sub(limits.ping_interval + limits.ping_lateness);
+        for link in self.all.iter_mut().filter(|link| matches!(link.pinging, Pinging::Held(_))) {
+            link.doubt();
+            link.last_alive = link.last_alive.map(|at| late_after_probe.unwrap_or(at));
+        }
     }
 
     /// Returns when the peer's next status is due, if it has announced a pause.

@@ -39,7 +39,7 @@ struct Shared {
 
 impl Traffic {
     pub(crate) fn on(&self, connection: ConnectionId) -> TrafficRecorder {
-        TrafficRecorder { traffic: self.clone(), connection }
+        TrafficRecorder { traffic: self.clone(), connection, is_pausing: false }
     }
 
     pub(crate) fn take(&self) -> BTreeMap<ConnectionId, Arrivals> {
@@ -57,22 +57,24 @@ impl Traffic {
         self.0.is_pausing.load(Ordering::Relaxed)
     }
 
-    /// Completes when this node returns to one status a second, because something is overdue or a block is near.
+    /// Completes when this node or a peer returns to one status a second, because something is overdue or a block is near.
     pub(crate) async fn pause_ended(&self) {
         self.0.pause_ended.notified().await;
     }
 }
 
-/// Records message arrivals for one connection.
+/// Records message arrivals for one connection. Each stream has its own clone.
 #[derive(Clone)]
 pub(crate) struct TrafficRecorder {
     traffic: Traffic,
     connection: ConnectionId,
+    /// Whether the latest status on the stream has announced a pause.
+    is_pausing: bool,
 }
 
 impl TrafficRecorder {
     /// `pause` is the time until the next status, if the message is a status.
-    pub(crate) fn message_arrived(&self, stream_opened: Instant, pause: Option<Duration>) {
+    pub(crate) fn message_arrived(&mut self, stream_opened: Instant, pause: Option<Duration>) {
         let now = Instant::now();
         let mut all = self.traffic.0.arrivals.lock();
         let arrivals = all.entry(self.connection).or_insert(Arrivals {
@@ -84,5 +86,12 @@ impl TrafficRecorder {
         arrivals.latest = now;
         arrivals.newest_stream = arrivals.newest_stream.max(stream_opened);
         arrivals.next_status = pause.map(|pause| now + pause).or(arrivals.next_status);
+
+        if let Some(pause) = pause
+            && std::mem::replace(&mut self.is_pausing, !pause.is_zero())
+            && pause.is_zero()
+        {
+            self.traffic.0.pause_ended.notify_one();
+        }
     }
 }

@@ -84,14 +84,19 @@ fn statuses_replace_pings_except_on_a_used_connection_that_they_do_not_prove() {
     }
 }
 
-/// Like `run`, with a status on connection 0 every six seconds if that is in `alive`.
-fn run_with_pauses(peer: &mut Peer, seconds: u64, alive: &[usize]) -> (Vec<u64>, Option<u64>) {
+/// Like `run`, with a status on `talking` every six seconds if that is in `alive`.
+fn run_with_pauses(
+    peer: &mut Peer,
+    seconds: u64,
+    talking: usize,
+    alive: &[usize],
+) -> (Vec<u64>, Option<u64>) {
     let (mut pings, mut moved) = (vec![0; peer.0.all.len()], None);
     for tick in 0..2 * seconds {
-        let (id, arrivals) = peer.status_on(0);
+        let (id, arrivals) = peer.status_on(talking);
         let next_status = Some(peer.1 + Duration::from_secs(6));
-        let status =
-            (tick % 12 == 0 && alive.contains(&0)).then_some((id, Arrivals { next_status, ..arrivals }));
+        let status = (tick % 12 == 0 && alive.contains(&talking))
+            .then_some((id, Arrivals { next_status, ..arrivals }));
         peer.0.pace_pings(&status.into_iter().collect(), true, peer.1, &Limits::default());
         if peer.0.choose(peer.1, &Limits::default()).is_some() {
             moved = moved.or(Some(500 * tick));
@@ -109,12 +114,22 @@ fn run_with_pauses(peer: &mut Peer, seconds: u64, alive: &[usize]) -> (Vec<u64>,
 }
 
 #[test]
-fn an_announced_pause_needs_no_pings_and_a_missing_status_is_noticed_after_it() {
+fn a_pause_needs_one_ping_a_minute_whichever_connection_the_peer_sends_on() {
+    for routes in [[TCP, QUIC], [TCP, TCP], [QUIC, QUIC]] {
+        for talking in [0, 1] {
+            let mut peer = connected(routes);
+            assert_eq!(run_with_pauses(&mut peer, 180, talking, &[0, 1]), (vec![3, 3], None));
+            assert!(peer.0.are_pings_held());
+        }
+    }
+}
+
+#[test]
+fn a_missing_status_is_noticed_after_the_pause() {
     for routes in [[TCP, QUIC], [QUIC, QUIC]] {
         let mut peer = connected(routes);
-        assert_eq!(run_with_pauses(&mut peer, 60, &[0, 1]), (vec![4, 4], None));
-        assert!(peer.0.are_pings_held());
-        assert_eq!(run_with_pauses(&mut peer, 5, &[1]).1, Some(2_500));
+        run_with_pauses(&mut peer, 60, 0, &[0, 1]);
+        assert_eq!(run_with_pauses(&mut peer, 5, 0, &[1]).1, Some(2_500));
     }
 }
 
@@ -122,10 +137,23 @@ fn an_announced_pause_needs_no_pings_and_a_missing_status_is_noticed_after_it() 
 fn a_node_that_ends_its_pause_leaves_a_dead_connection_at_once() {
     for (alive, moved) in [(&[1][..], Some(1_000)), (&[0, 1], None)] {
         let mut peer = connected([TCP, QUIC]);
-        run_with_pauses(&mut peer, 7, &[0, 1]);
-
-        peer.0.doubt_all();
+        run_with_pauses(&mut peer, 7, 0, &[0, 1]);
         assert_eq!(run(&mut peer, 10, None, alive).1, moved);
+    }
+}
+
+#[test]
+fn a_peer_that_ends_its_pause_makes_the_node_leave_a_dead_connection_and_keep_a_working_one() {
+    for (alive, after_probe) in [(&[1][..], (1, Some(NewSession::Stuck))), (&[0, 1], (0, None))] {
+        let mut peer = connected([TCP, TCP]);
+        run_with_pauses(&mut peer, 40, 1, &[0, 1]);
+        // A spare that has been pinged more recently is no better for that.
+        peer.0.all[1].ping_succeeded(peer.1);
+
+        let status = peer.status_on(1);
+        let pinged = peer.0.pace_pings(&[status].into(), true, peer.1, &Limits::default());
+        assert_eq!((pinged.len(), peer.wait(0, &[])), (2, (0, None)));
+        assert_eq!(peer.wait(1, alive), after_probe);
     }
 }
 
