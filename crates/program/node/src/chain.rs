@@ -3,6 +3,7 @@
 mod block_check;
 mod block_events;
 mod builders;
+mod committee_positions;
 mod done_by_peers;
 mod duties;
 mod endpoints;
@@ -150,6 +151,7 @@ pub(crate) struct ChainState {
     pub(crate) client_evidence: Mutex<crate::client_evidence::ClientEvidence>,
     /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
+    committee_positions: Mutex<BTreeMap<eth::Epoch, committee_positions::CommitteePositions>>,
     /// The positions of the endpoints to which fee recipients are currently being sent.
     pub(crate) sending_fee_recipients: Mutex<BTreeSet<usize>>,
     /// The positions of the endpoints that have not acknowledged the latest fee recipients.

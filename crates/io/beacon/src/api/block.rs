@@ -140,6 +140,18 @@ impl Attestation {
         Some(members.zip(self.votes()).filter(|(_, voted)| *voted).map(|(voter, _)| *voter).collect())
     }
 
+    /// Returns the number of aggregation bits, which is the total length of the attestation's committees.
+    pub fn member_count(&self) -> u64 {
+        let last = self.aggregation_bits.iter().rposition(|byte| *byte != 0);
+        last.map_or(0, |last| 8 * last as u64 + u64::from(self.aggregation_bits[last].ilog2()))
+    }
+
+    /// Returns one of the aggregation bits.
+    pub fn has_vote(&self, position: u64) -> bool {
+        position < self.member_count()
+            && self.aggregation_bits[(position / 8) as usize] >> (position % 8) & 1 == 1
+    }
+
     /// Returns the aggregation bits: whether each member attested, one committee after another.
     pub fn votes(&self) -> Vec<bool> {
         without_delimiter(bits(&self.aggregation_bits))

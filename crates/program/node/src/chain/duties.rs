@@ -78,7 +78,7 @@ impl ChainClient {
 
     /// Returns the dependent root of the attester duties in `epoch`, taken from the beacon node's event for the current head. `None` if the
     /// event lacks it, or if `epoch` is neither the head's epoch nor the next.
-    fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
+    pub(super) fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
         let head = (*self.state.head.lock())?;
         let root = match epoch.0.checked_sub(self.config.spec.epoch_of(head.slot).0)? {
             0 => head.previous_dependent_root,
@@ -206,6 +206,7 @@ impl ChainClient {
         }
         if is_new(DutyKind::Attester) {
             self.subscribe_attesters(duties.epoch, &duties.attesters);
+            self.note_committee_positions(duties);
         }
     }
 

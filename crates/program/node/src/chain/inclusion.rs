@@ -12,11 +12,12 @@ use std::time::Duration;
 use beacon::api::block::Block;
 use beacon::client::AtSlot;
 use diagnosis::history::Inclusion;
-use duty::{Duty, DutyKind, Publication, Sighting};
+use duty::{Duty, DutyKind, EpochDuties, IncludedAttestation, Publication, Sighting};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
 use parking_lot::MutexGuard;
 
 use super::ChainClient;
+use super::committee_positions::CommitteePositions;
 use super::pace::{Effort, Pace, Withheld};
 
 /// The number of slots between a published block and the last check that it is on chain. Reorgs are rarely deeper.
@@ -179,16 +180,41 @@ impl ChainClient {
             return Ok(Some(Vec::new()));
         }
 
-        let committees = client.committees(spec.epoch_of(duty.slot), duty.slot).await?;
-        let Some(attestations) = self.own_attestations(block, duty.slot, &committees) else {
-            return Ok(None);
-        };
+        let mut attestations = self.own_attestations_by_duties(block, duty.slot);
+        if attestations.is_none() {
+            let committees = client.committees(spec.epoch_of(duty.slot), duty.slot).await?;
+            attestations = self.own_attestations(block, duty.slot, &committees);
+        }
+        let Some(attestations) = attestations else { return Ok(None) };
 
         let voters = attestations.iter().flat_map(|attestation| attestation.validators.clone()).collect();
         for attestation in attestations {
             self.report_sighting(Sighting::Attestation(attestation)).await;
         }
         Ok(Some(voters))
+    }
+
+    pub(super) fn note_committee_positions(&self, duties: &EpochDuties) {
+        let spec = &self.config.spec;
+        let current = spec.epoch_of(self.current_slot());
+        let found =
+            CommitteePositions::of(duties.epoch, duties.attester_dependent_root, &duties.attesters, spec);
+
+        let mut known = self.state.committee_positions.lock();
+        known.retain(|epoch, _| *epoch >= current && *epoch != duties.epoch);
+        known.extend(found.map(|found| (duties.epoch, found)));
+    }
+
+    /// Returns `None` unless the head shows that no reorg has changed the committees since the duties were fetched.
+    fn own_attestations_by_duties(&self, block: &Block, slot: Slot) -> Option<Vec<IncludedAttestation>> {
+        let epoch = self.config.spec.epoch_of(slot);
+        let dependent_root = self.dependent_root(epoch)?;
+
+        let known = self.state.committee_positions.lock();
+        known
+            .get(&epoch)
+            .filter(|known| known.dependent_root == dependent_root)?
+            .own_attestations(block, slot)
     }
 
     /// Tracks whether a published block is on chain, checking once per slot. The block counts as orphaned only if it is missing at the last
@@ -356,6 +382,39 @@ mod tests {
         assert_eq!(known_at(&chain, duty, 9).await, (1, Some(Slot(7)), 1));
         assert_eq!(known_at(&chain, duty, 10).await, (2, Some(Slot(7)), 0));
         assert!(chain.awaited().is_empty(), "no more blocks are read");
+    }
+
+    /// The duties give validator 13 the position that the beacon node's committees give to 12, which shows whose word was taken.
+    #[tokio::test]
+    async fn duties_replace_the_committees_only_while_the_head_has_their_dependent_root() {
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        let chain = published(duty).await;
+        let block = chain.config.client.contents_if_shown(Slot(7)).await.expect("served").expect("a block");
+        let attester = eth::AttesterDuty {
+            slot: Slot(5),
+            validator_index: ValidatorIndex(13),
+            committee_index: eth::CommitteeIndex(1),
+            committee_length: 2,
+            committees_at_slot: 2,
+            ..Default::default()
+        };
+        let attester_dependent_root = Root([1; 32]);
+        chain.note_committee_positions(&EpochDuties {
+            attesters: vec![attester],
+            attester_dependent_root,
+            ..Default::default()
+        });
+
+        for (root, voters) in [(1, &[][..]), (2, &[ValidatorIndex(13)]), (0, &[ValidatorIndex(13)])] {
+            *chain.state.head.lock() = Some(duty::Head {
+                slot: Slot(7),
+                root: Root([7; 32]),
+                previous_dependent_root: Root([root; 32]),
+                current_dependent_root: Root::ZERO,
+                is_optimistic: false,
+            });
+            assert_eq!(chain.voters(duty, &block).await.expect("served").as_deref(), Some(voters));
+        }
     }
 
     #[tokio::test]
