@@ -121,3 +121,4 @@ pub use value::{
     AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
     PayloadAttestationSet, Value,
 };
+pub use window::heartbeat_ns;

@@ -9,6 +9,11 @@ use crate::{Duty, DutyKind};
 /// and Gloas's proposer preferences and builder request authorisations.
 const EPOCHS_AHEAD: u64 = 2;
 
+/// Returns the time of the first heartbeat in a slot. The second is half a slot later. No duty is due at either.
+pub fn heartbeat_ns(spec: &Spec) -> i64 {
+    spec.slot_duration_ns() / 12 * 5
+}
+
 /// Computes slot times, and the due times and deadlines of duties, for one chain.
 #[derive(Clone, Debug)]
 pub struct Window {
@@ -40,10 +45,10 @@ impl Window {
         after(now, -now.0.rem_euclid(self.slot_ns().max(1)))
     }
 
-    /// Returns the next of the two moments in a slot at which all nodes send their routine messages. No duty is due at 5/12 or 11/12.
+    /// Returns the next of the two moments in a slot at which all nodes send their routine messages.
     pub(crate) fn next_beat(&self, now: Time) -> Time {
         let half_ns = (self.slot_ns() / 2).max(1);
-        after(now, half_ns - now.0.saturating_sub(self.slot_ns() / 12 * 5).rem_euclid(half_ns))
+        after(now, half_ns - now.0.saturating_sub(heartbeat_ns(&self.spec)).rem_euclid(half_ns))
     }
 
     pub(crate) fn slot_ns(&self) -> i64 {

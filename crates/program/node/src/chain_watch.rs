@@ -15,7 +15,7 @@ use diagnosis::findings::fork_dissent_text;
 use eth::{Difference, Epoch, FAR_FUTURE_EPOCH, KnownChain, Spec};
 use futures::future::join_all;
 use store::chain_file::{self, ChainFile};
-use store::clock::EpochClock;
+use store::clock::{Clock, EpochClock};
 
 use crate::Error;
 use crate::keeper::link::Link;
@@ -171,8 +171,8 @@ impl BeaconNodes {
         status: Arc<Status>,
         wait_for_turn: impl Fn(Spec) -> F,
     ) {
-        let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let slot = Duration::from_millis(chain.spec.slot_duration_ms);
+        let mut ticks = Clock::new(chain.spec.genesis.genesis_time).on_heartbeats(slot, &chain.spec);
         let (mut changed, mut slots_to_skip) = (0, 0);
         let mut dissent = BTreeMap::new();
         let mut settled_in = present(&chain.spec);

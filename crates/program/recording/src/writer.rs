@@ -422,6 +422,7 @@ fn is_routine(input: &Input) -> bool {
         Input::Tick
             | Input::Head { .. }
             | Input::SyncStatus { .. }
+            | Input::CheckpointsPolled { .. }
             | Input::WallTime { .. }
             | Input::PeerClock { .. }
             | Input::PeerInfo { .. }

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub use custody::EpochClock;
 use duty::Time;
+use eth::Spec;
+use tokio::time::{Interval, MissedTickBehavior};
 
 /// The most that one correction may move this clock. The limit keeps slot timing steady when the wall clock jumps.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
@@ -17,8 +19,11 @@ pub const WARN_DRIFT_NS: i64 = 100_000_000;
 /// Waits for the next multiple of `period` on a schedule that the whole process shares, so that periodic tasks wake it up together.
 pub fn next_tick(period: Duration) -> tokio::time::Sleep {
     static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    next_tick_since(*ORIGIN, period)
+}
 
-    let (origin, now) = (*ORIGIN, tokio::time::Instant::now());
+pub(crate) fn next_tick_since(origin: Instant, period: Duration) -> tokio::time::Sleep {
+    let now = tokio::time::Instant::now();
     let phase_ns = now.into_std().saturating_duration_since(origin).as_nanos() % period.as_nanos().max(1);
     tokio::time::sleep_until(now + (period - Duration::from_nanos_u128(phase_ns)))
 }
@@ -65,6 +70,20 @@ impl Clock {
     /// Waits until this time, in nanoseconds since genesis.
     pub fn until(&self, time_ns: i64) -> tokio::time::Sleep {
         tokio::time::sleep_until(self.instant(Time(time_ns)).into())
+    }
+
+    /// Returns a timer that fires at once, and from then on together with the node's heartbeats, so that it wakes the process no more often.
+    /// `period` should divide the slot.
+    pub fn on_heartbeats(&self, period: Duration, spec: &Spec) -> Interval {
+        let since_beat_ns = i128::from(self.now().0) - i128::from(duty::heartbeat_ns(spec));
+        let elapsed = Duration::from_nanos_u128(
+            since_beat_ns.rem_euclid(period.as_nanos().cast_signed()).unsigned_abs(),
+        );
+
+        let now = tokio::time::Instant::now();
+        let mut ticks = tokio::time::interval_at(now.checked_sub(elapsed).unwrap_or(now), period);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticks
     }
 
     /// Moves the clock towards the system time by at most `MAX_CORRECTION_NS`. Returns the drift before the correction, in nanoseconds:

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::clock::next_tick;
+use crate::clock::{next_tick, next_tick_since};
 
 /// Lets a task see what the other tasks have made of an event.
 const AWAKE_FOR: Duration = Duration::from_secs(3);
@@ -19,9 +19,23 @@ static SCHEDULE: Schedule = Schedule::new();
 /// The wait for a task's next run.
 pub type Tick = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+/// When the tasks of a resting node run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rest {
+    /// The time between two runs.
+    pub period: Duration,
+    /// A past moment from which the periods count.
+    pub origin: Instant,
+}
+
 /// Waits for the next run of a task with this period.
 pub fn next(period: Duration) -> Tick {
     Box::pin(SCHEDULE.next(period))
+}
+
+/// Waits for as long as the node rests, up to `limit`.
+pub async fn while_resting(limit: Duration) {
+    SCHEDULE.while_resting(limit).await;
 }
 
 /// Returns a tick that is due at once.
@@ -34,9 +48,9 @@ pub fn wake() {
     SCHEDULE.wake();
 }
 
-/// Lets the node rest with this period between ticks, or keeps it awake.
-pub fn allow_rest(period: Option<Duration>) {
-    SCHEDULE.allow_rest(period);
+/// Lets the node rest, or keeps it awake.
+pub fn allow_rest(rest: Option<Rest>) {
+    SCHEDULE.allow_rest(rest);
 }
 
 struct Schedule {
@@ -45,32 +59,36 @@ struct Schedule {
 }
 
 struct State {
-    rest_period: Option<Duration>,
+    rest: Option<Rest>,
     awake_until: Option<Instant>,
 }
 
 impl State {
-    fn current_rest_period(&self) -> Option<Duration> {
-        self.rest_period.filter(|_| self.awake_until < Some(Instant::now()))
+    fn current_rest(&self) -> Option<Rest> {
+        self.rest.filter(|_| self.awake_until < Some(Instant::now()))
     }
 }
 
 impl Schedule {
     const fn new() -> Schedule {
-        Schedule {
-            state: Mutex::new(State { rest_period: None, awake_until: None }),
-            woken: Notify::const_new(),
-        }
+        Schedule { state: Mutex::new(State { rest: None, awake_until: None }), woken: Notify::const_new() }
     }
 
     async fn next(&self, period: Duration) {
         let woken = self.woken.notified();
-        let rest_period = self.state.lock().current_rest_period();
-        let Some(rest_period) = rest_period else { return next_tick(period).await };
+        let rest = self.state.lock().current_rest();
+        let Some(rest) = rest else { return next_tick(period).await };
 
         tokio::select! {
             () = woken => {}
-            () = next_tick(rest_period.max(period)) => {}
+            () = next_tick_since(rest.origin.into_std(), rest.period.max(period)) => {}
+        }
+    }
+
+    async fn while_resting(&self, limit: Duration) {
+        let woken = self.woken.notified();
+        if self.state.lock().current_rest().is_some() {
+            let _ = tokio::time::timeout(limit, woken).await;
         }
     }
 
@@ -79,11 +97,11 @@ impl Schedule {
         self.woken.notify_waiters();
     }
 
-    fn allow_rest(&self, period: Option<Duration>) {
-        if period.is_none() {
+    fn allow_rest(&self, rest: Option<Rest>) {
+        if rest.is_none() {
             self.wake();
         }
-        self.state.lock().rest_period = period;
+        self.state.lock().rest = rest;
     }
 }
 
@@ -100,24 +118,39 @@ mod tests {
         let wakers: [fn(&Schedule); 2] = [Schedule::wake, |schedule| schedule.allow_rest(None)];
         for wake in wakers {
             let schedule = Schedule::new();
-            schedule.allow_rest(Some(DAY));
+            schedule.allow_rest(Some(Rest { period: DAY, origin: Instant::now() }));
             let mut tick = Box::pin(schedule.next(Duration::from_millis(1)));
             assert!((&mut tick).now_or_never().is_none());
 
             wake(&schedule);
 
             assert!(tick.now_or_never().is_some());
-            assert_eq!(schedule.state.lock().current_rest_period(), None);
+            assert_eq!(schedule.state.lock().current_rest(), None);
         }
+    }
+
+    #[tokio::test]
+    async fn a_task_that_waits_out_a_rest_goes_on_at_its_limit_or_once_the_node_is_awake() {
+        let schedule = Schedule::new();
+        assert!(schedule.while_resting(DAY).now_or_never().is_some());
+
+        schedule.allow_rest(Some(Rest { period: DAY, origin: Instant::now() }));
+        schedule.while_resting(Duration::from_millis(1)).await;
+
+        let mut waiting = Box::pin(schedule.while_resting(DAY));
+        assert!((&mut waiting).now_or_never().is_none());
+        schedule.wake();
+        assert!(waiting.now_or_never().is_some());
     }
 
     #[test]
     fn a_node_rests_only_if_it_may_and_no_event_is_recent() {
         let (past, future) = (Instant::now() - Duration::from_millis(1), Instant::now() + DAY);
-        for (rest_period, awake_until, expected) in
-            [(None, None, None), (Some(DAY), Some(past), Some(DAY)), (Some(DAY), Some(future), None)]
+        let rest = Some(Rest { period: DAY, origin: past });
+        for (rest, awake_until, expected) in
+            [(None, None, None), (rest, Some(past), rest), (rest, Some(future), None)]
         {
-            assert_eq!(State { rest_period, awake_until }.current_rest_period(), expected);
+            assert_eq!(State { rest, awake_until }.current_rest(), expected);
         }
     }
 }

@@ -25,11 +25,13 @@ impl<N: Node> Client<N> {
 /// Selects the next slot's sync committee aggregators in advance. A failure is ignored here, because the selection is repeated in that slot
 /// and any failure is reported then.
 async fn select_ahead<N: Node>(client: &Client<N>, slot: Slot) {
-    if !client.parts.signs_ahead {
+    let next = Slot(slot.0 + 1);
+    let has_no_members = client.duties.sync(period_of(client, next)).is_some_and(|all| all.is_empty());
+    if !client.parts.signs_ahead || has_no_members {
         return;
     }
+
     client.until_part(QUIET_PART).await;
-    let next = Slot(slot.0 + 1);
     let duties = members(client, next);
     if !duties.is_empty() && client.verified_head(slot).await.is_ok() {
         client.select_members_ahead(next, &duties).await;

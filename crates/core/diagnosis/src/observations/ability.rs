@@ -111,7 +111,10 @@ impl Observations {
     fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
         let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
         let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;
-        if are_all_shares_known && let Some(signers) = &self.signers {
+        if are_all_shares_known
+            && let Some(signers) = &self.signers
+            && signers.validator_count() != self.validators.len()
+        {
             for validator in self.validators.iter() {
                 let has_duties = matches!(validator.stage, Stage::Active | Stage::Exiting);
                 if has_duties && !signers.has_share_of(&validator.key) {

@@ -22,7 +22,7 @@ use duty::{BeaconNodeId, Input};
 use eth::Slot;
 use telemetry::event_log;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::{ChainClient, id};
 
@@ -135,8 +135,7 @@ impl ChainClient {
 
     async fn poll_status(&self, position: usize, inputs: &mpsc::Sender<Input>, responded: &Notify) {
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
-        let mut ticks = tokio::time::interval(slot.min(BETWEEN_POLLS));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = self.config.clock.on_heartbeats(slot.min(BETWEEN_POLLS), &self.config.spec);
         loop {
             ticks.tick().await;
             // The only beacon node is not ready without peers anyway, so the requests for their count replace every other poll.

@@ -12,7 +12,7 @@ use duty::{BeaconNodeId, Head, Input};
 use eth::Root;
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::block_events::{self, BlockWatch};
 use super::silence::Silence;
@@ -103,8 +103,8 @@ impl ChainClient {
         let mut warned_at: Option<Instant> = None;
         let mut silence = Silence::default();
         let mut polled = Box::pin(self.polled_heads(position));
-        let mut silence_checks = tokio::time::interval(Duration::from_millis(spec.slot_duration_ms) / 2);
-        silence_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut silence_checks =
+            self.config.clock.on_heartbeats(Duration::from_millis(spec.slot_duration_ms) / 2, spec);
         loop {
             let item = tokio::select! {
                 item = events.next() => item,

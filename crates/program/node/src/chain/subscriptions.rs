@@ -296,8 +296,8 @@ impl ChainClient {
             if has_tried && sent.failed.is_empty() {
                 self.config.client.should_warn(position, "subscriptions", false);
             }
-            // Renew in the middle of a slot, when a beacon node gets few other requests.
-            let renew_ns = spec.slot_start_ns(Slot(sent.slot.0 + 1)) + spec.slot_duration_ns() / 2;
+            // Renew with the heartbeat in the middle of a slot, when a beacon node gets few other requests.
+            let renew_ns = spec.slot_start_ns(Slot(sent.slot.0 + 1)) + duty::heartbeat_ns(spec);
             tokio::select! {
                 _ = wanted.changed() => {}
                 () = clock.until(renew_ns) => {

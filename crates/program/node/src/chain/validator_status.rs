@@ -48,6 +48,7 @@ impl ChainClient {
     pub(crate) async fn watch_validators(self, lock: Arc<Lock>) {
         let status = &self.config.status;
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
+        let mut each_slot = self.config.clock.on_heartbeats(slot, &self.config.spec);
         let mut facts = Facts::new((*self.config.spec).clone(), BTreeMap::new(), unix_now());
         let mut due = Due::default();
         let mut log = Log::default();
@@ -56,7 +57,11 @@ impl ChainClient {
         let mut responses = self.state.validator_query.responses();
         responses.mark_changed();
         loop {
-            let has_ended = tokio::time::timeout(slot, responses.changed()).await.is_ok();
+            let has_ended = tokio::select! {
+                biased;
+                _ = responses.changed() => true,
+                _ = each_slot.tick() => false,
+            };
             let has_response = has_ended && *responses.borrow();
             facts.now = unix_now();
             if has_response {

@@ -50,6 +50,9 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// For a node restored from a backup, this also limits the interval between attempts to reach disconnected peers.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
+/// The interval between those checks while the node rests. A peer that has news sends it at once.
+const RESTING_INTERVAL: Duration = Duration::from_secs(300);
+
 const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
 
 /// The shared state of the protocol that updates outdated nodes. Peers prove to such a node that its cluster lock was replaced, and send it
@@ -200,13 +203,19 @@ impl RecoveryProtocol {
             self.exchange_state(recipient).await;
             // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or share bundle cuts the backoff short.
             sleep(INITIAL_BACKOFF).await;
-            let remaining_backoff = backoff.next_delay() - INITIAL_BACKOFF;
+            let delay = backoff.next_delay();
+            let remaining_backoff = async {
+                sleep(delay - INITIAL_BACKOFF).await;
+                if delay == MAX_BACKOFF {
+                    store::ticks::while_resting(RESTING_INTERVAL - delay).await;
+                }
+            };
             let reconnected = recipient.host.session(recipient.peer, Some(connection));
             tokio::select! {
                 _ = reconnected => backoff.reset(),
                 _ = proofs.changed() => backoff.reset(),
                 _ = own_bundles.changed() => backoff.reset(),
-                () = sleep(remaining_backoff) => {}
+                () = remaining_backoff => {}
             }
         }
     }

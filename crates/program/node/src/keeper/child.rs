@@ -11,13 +11,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::files::{self, CurrentFiles};
 use super::link::{self, Link};
@@ -124,17 +124,7 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // This process sends the child a heartbeat, the *pulse*. If the pulse stops, the child suspends itself. Send the pulse from a separate
-    // task, because the current thread can block, for example when it logs to a paused terminal.
-    let id = child.id();
-    let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
-        loop {
-            if let Some(id) = id {
-                sandbox::send_pulse(id);
-            }
-            tokio::time::sleep(sandbox::PULSE).await;
-        }
-    }));
+    let pulse = child.id().map(start_pulse).transpose()?;
     let exit_reason = tokio::select! {
         // This branch never completes. It only keeps releasing unused memory to the operating system.
         never = crate::memory::release_each_minute() => match never {},
@@ -149,6 +139,20 @@ pub(crate) async fn run(
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;
     Ok(exit_reason)
+}
+
+/// Sends the child a heartbeat, without which it suspends itself, until the result is dropped. The pulse has its own thread, because others
+/// can block, for example when they log to a paused terminal.
+fn start_pulse(child: u32) -> io::Result<mpsc::Sender<()>> {
+    let (running, dropped) = mpsc::channel();
+    let beat = move || {
+        while dropped.recv_timeout(sandbox::PULSE) == Err(RecvTimeoutError::Timeout) {
+            sandbox::send_pulse(child);
+        }
+    };
+
+    std::thread::Builder::new().name("pulse".to_owned()).spawn(beat)?;
+    Ok(running)
 }
 
 /// Whether the sandboxed child process inherits the environment variable `name` from this parent process. `name` must be in upper case.

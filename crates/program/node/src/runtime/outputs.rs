@@ -173,8 +173,7 @@ impl Runtime {
 
     fn send_message(&self, to: To, message: &PeerMessage) {
         if let PeerMessage::Status(status) = message {
-            let slot = std::time::Duration::from_millis(self.parts.spec.slot_duration_ms);
-            store::ticks::allow_rest(status.pause().map(|_| slot));
+            store::ticks::allow_rest(status.pause().map(|_| self.rest()));
         }
 
         let expires =

@@ -7,6 +7,7 @@ use diagnosis::explanation::rollback_check;
 use diagnosis::gloas::GapKinds;
 use duty::Input;
 use store::clock::WARN_DRIFT_NS;
+use store::ticks::Rest;
 use tokio::time::Instant;
 
 use super::{Components, Runtime};
@@ -18,6 +19,17 @@ pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
 const BETWEEN_CLOCK_WARNINGS: Duration = Duration::from_secs(60);
 
 impl Runtime {
+    /// A resting node runs its periodic tasks in each slot's quiet moment, when other work wakes it anyway.
+    pub(super) fn rest(&self) -> Rest {
+        let Components { clock, spec, .. } = &self.parts;
+        let since_quiet_ns =
+            (clock.now().0 - spec.quiet_moment_ns(eth::Slot(0))).rem_euclid(spec.slot_duration_ns());
+
+        let now = Instant::now();
+        let origin = now.checked_sub(Duration::from_nanos(since_quiet_ns.unsigned_abs())).unwrap_or(now);
+        Rest { period: Duration::from_millis(spec.slot_duration_ms), origin }
+    }
+
     pub(super) fn check_clock(&mut self) {
         let drift_ns = self.parts.clock.correct(self.parts.spec.slot_duration_ns());
         self.parts.metrics.clock_drift(drift_ns);

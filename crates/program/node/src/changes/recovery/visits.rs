@@ -68,6 +68,11 @@ impl RecoveryProtocol {
                 self.visit_peers(&absent).await;
                 due = Instant::now() + backoff.next_delay();
             }
+
+            // A disconnection ends the node's rest.
+            while absent.is_empty() && self.peers().all(|peer| host.connected().contains(&peer)) {
+                store::ticks::next(INITIAL_BACKOFF).await;
+            }
         }
     }
 

@@ -104,7 +104,8 @@ impl Rendezvous {
     pub(super) async fn serve(&self, mut queries: mpsc::Receiver<Query>) -> Infallible {
         let mut guests = BTreeMap::<PeerIndex, Guest>::new();
         loop {
-            let query = timeout(QUERY_INTERVAL, queries.recv()).await;
+            let until_expiry_check = if guests.is_empty() { Duration::MAX } else { QUERY_INTERVAL };
+            let query = timeout(until_expiry_check, queries.recv()).await;
             guests.retain(|_, guest| guest.requested_at.elapsed() < ADMITTED_FOR);
             match query {
                 Ok(Some(query)) => {
