@@ -37,7 +37,7 @@ enum ThreadRole {
     Upkeep,
     /// The recording.
     Recorder,
-    /// The watermarks of the peers: a new file that replaces the old one.
+    /// The watermarks of the peers: an appended line, or once an epoch a new file that replaces the old one.
     Watermarks,
 }
 
