@@ -32,7 +32,7 @@ fn a_quiet_chain_releases_a_restored_node_only_when_its_operator_vouches_for_the
     cluster.lose_disk_and_restore(2);
     let mut nodes: Vec<_> = (0..3).map(|node| cluster.start(node)).collect();
     nodes[2].wait_for("Restored node is still waiting");
-    assert!(cluster.status_with(2, "Ask operator 3").contains("slashing resume --no-new-shares"));
+    assert!(cluster.status_with(2, "slashing resume --no-new-shares").contains("Ask operator 3"));
     cluster.at(2, &["suggest", "remove-operator", "3", "--yes"]).refused(&["it was restored"]);
 
     let said = cluster.at(2, &["slashing", "resume", "--no-new-shares"]).well().stdout;
