@@ -47,6 +47,9 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # It keeps the built dependencies, and drops the workspace's own crates.
       - uses: Swatinem/rust-cache@v2
         with:

@@ -13,6 +13,8 @@ pub enum Input {
     Vectors,
     /// The directory with the vectors that the executable consensus specification has made.
     SpecificationVectors,
+    /// The directory with the Gloas vectors that Lodestar's released types have made.
+    LodestarVectors,
     /// The Python that has the launchpad's deposit tool.
     DepositTool,
     /// The directory with recorded requests of real validator clients. They are not published.
@@ -27,6 +29,7 @@ pub fn find(input: Input) -> PathBuf {
     let (variable, usual_place) = match input {
         Input::Vectors => ("PHALANX_VECTORS", "target/vectors"),
         Input::SpecificationVectors => ("PHALANX_SSZ_STATIC", "target/ssz-vectors/tests"),
+        Input::LodestarVectors => ("PHALANX_LODESTAR_VECTORS", "target/lodestar-vectors/tests"),
         Input::DepositTool => ("PHALANX_DEPOSIT_ORACLE", "target/deposit-oracle/venv/bin/python"),
         Input::ClientRecordings => ("PHALANX_CLIENT_RECORDINGS", "target/client-recordings"),
     };

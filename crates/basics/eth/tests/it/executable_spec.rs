@@ -13,7 +13,7 @@ use eth::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::ssz_static::{FORKS, directory};
+use crate::ssz_static::{FORKS, directory, lodestar_directory};
 
 #[test]
 #[ignore = "needs the vectors of the executable specification"]
@@ -28,6 +28,22 @@ fn signing_roots_are_those_of_the_specification() {
         let expected = if chain.fork < Fork::Gloas { 11 } else { 15 };
         assert_eq!(kinds.len(), expected, "{chain} {kinds:?}");
         assert!(kinds.values().all(|count| *count == 8), "{chain} {kinds:?}");
+    }
+}
+
+/// A client's release shows what the network runs, should the specification have moved on or lag behind.
+#[test]
+#[ignore = "needs Lodestar's vectors"]
+fn gloas_signing_roots_are_those_of_lodestar() {
+    for chain in chains().iter().filter(|chain| chain.fork == Fork::Gloas) {
+        let file = lodestar_directory().join(format!("{}/gloas/signed.json", chain.preset));
+        let text = std::fs::read(&file).unwrap_or_else(|why| panic!("{}: {why}", file.display()));
+        let signed: Vec<Signed> = serde_json::from_slice(&text).expect("signed.json");
+        assert_eq!(signed.len(), 7 * 8, "{chain}");
+        for Signed { what, ssz, signing_root } in &signed {
+            let ssz = const_hex::decode(ssz).expect("vectors hold hex");
+            assert_eq!(chain.signing_root(what, &ssz), *signing_root, "{chain} {what}");
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Every container against the executable specification of the consensus layer: vectors in the layout of its
-//! `ssz_static`, which `.ci/ssz-vectors` makes and `PHALANX_SSZ_STATIC` names.
+//! `ssz_static`, which `.ci/ssz-vectors` makes and `PHALANX_SSZ_STATIC` names. Those of Gloas are also checked against
+//! Lodestar's released types, whose vectors `.ci/lodestar-vectors` makes.
 
 use std::fmt::Debug;
 use std::io::Write;
@@ -130,13 +131,24 @@ macro_rules! agrees_without_preset {
 #[test]
 #[ignore = "needs the vectors of the executable specification"]
 fn mainnet_containers_agree_with_the_executable_specification() {
-    agree(Preset::Mainnet, &kinds!(mainnet));
+    agree(&directory(), FORKS, Preset::Mainnet, &kinds!(mainnet));
 }
 
 #[test]
 #[ignore = "needs the vectors of the executable specification"]
 fn minimal_containers_agree_with_the_executable_specification() {
-    agree(Preset::Minimal, &kinds!(minimal));
+    agree(&directory(), FORKS, Preset::Minimal, &kinds!(minimal));
+}
+
+#[test]
+#[ignore = "needs Lodestar's vectors"]
+fn gloas_containers_agree_with_lodestar() {
+    agree(&lodestar_directory(), GLOAS, Preset::Mainnet, &kinds!(mainnet));
+    agree(&lodestar_directory(), GLOAS, Preset::Minimal, &kinds!(minimal));
+}
+
+pub(crate) fn lodestar_directory() -> PathBuf {
+    test_inputs::find(test_inputs::Input::LodestarVectors)
 }
 
 pub(crate) fn directory() -> PathBuf {
@@ -148,12 +160,11 @@ fn report(message: &str) {
     let _ = writeln!(std::io::stderr(), "{message}");
 }
 
-fn agree(preset: Preset, kinds: &[Kind]) {
-    let directory = directory();
-    for fork in FORKS {
+fn agree(directory: &Path, forks: &[Fork], preset: Preset, kinds: &[Kind]) {
+    for fork in forks {
         let mut counts = Vec::new();
         for (name, _, agrees) in kinds.iter().filter(|(_, forks, _)| forks.contains(fork)) {
-            let cases = Case::all(&directory, preset, *fork, name);
+            let cases = Case::all(directory, preset, *fork, name);
             assert!(!cases.is_empty(), "no case of {name} in {fork}, {preset}");
             cases.iter().for_each(agrees);
             counts.push(format!("{name} {}", cases.len()));
