@@ -181,6 +181,12 @@ impl Error {
         }
     }
 
+    /// Whether every endpoint responded that it does not have the requested data.
+    pub fn is_not_found(&self) -> bool {
+        let lacks = |failure: &EndpointFailure| matches!(failure.problem, Problem::Status { code: 404, .. });
+        matches!(self, Error::Failed { failures, .. } if !failures.is_empty() && failures.iter().all(lacks))
+    }
+
     /// Returns the shortest `Retry-After` delay among the failed endpoints, or `None` if any of them failed without sending that header.
     pub fn retry_after(&self) -> Option<Duration> {
         let Error::Failed { failures, .. } = self else { return None };
@@ -192,6 +198,19 @@ impl Error {
     pub(crate) fn has_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| failure.problem.is_rejection();
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
+    }
+
+    /// Returns the error of a request's second form, which was tried after the rejection `first`. If it was rejected too, both reasons are
+    /// kept: either may only say that the beacon node lacks that form, which Lighthouse does with the same status as a real objection.
+    pub(crate) fn after(mut self, first: Error) -> Error {
+        if self.has_rejection()
+            && let (Error::Failed { failures, .. }, Error::Failed { failures: mut earlier, .. }) =
+                (&mut self, first)
+        {
+            earlier.retain(|failure| failure.problem.is_rejection() && !failures.contains(failure));
+            failures.splice(..0, earlier);
+        }
+        self
     }
 
     /// Whether a submission was accepted, but only by beacon nodes that may be unable to verify and gossip it. These either lack the chain

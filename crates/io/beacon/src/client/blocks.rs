@@ -110,7 +110,8 @@ impl Client {
         match self.request_block(preset, slot, post.with_fork(Fork::Gloas), Route::V4).await {
             Err(error) if error.has_rejection() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
-                self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), Route::V4).await
+                let get = self.get("proposal", path, Limits::BLOCK);
+                self.request_block(preset, slot, get, Route::V4).await.map_err(|second| second.after(error))
             }
             produced => produced,
         }

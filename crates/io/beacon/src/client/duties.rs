@@ -64,7 +64,7 @@ impl Client {
             self.first_response(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
         };
         match send("v2").await {
-            Err(error) if error.has_rejection() => send("v1").await,
+            Err(error) if error.has_rejection() => send("v1").await.map_err(|second| second.after(error)),
             result => result,
         }
     }

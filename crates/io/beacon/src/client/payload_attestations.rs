@@ -64,13 +64,16 @@ impl Client {
             let Err(Error::Failed { failures, .. }) = response else { return false };
             failures.iter().any(|failure| failure.problem == Problem::NoBlock)
         };
-        let mut response = send(format!("{path}?slot={slot}")).await;
-        let mut is_none = sees_none(&response);
-        if response.as_ref().is_err_and(Error::has_rejection) {
+        let first = send(format!("{path}?slot={slot}")).await;
+        let mut is_none = sees_none(&first);
+        let response = match first {
             // Some beacon nodes have the slot in the path.
-            response = send(format!("{path}/{slot}")).await;
-            is_none |= sees_none(&response);
-        }
+            Err(error) if error.has_rejection() => {
+                send(format!("{path}/{slot}")).await.map_err(|second| second.after(error))
+            }
+            response => response,
+        };
+        is_none |= sees_none(&response);
         match response {
             Err(Error::Failed { .. }) if is_none => Ok(None),
             response => response.map(Some),

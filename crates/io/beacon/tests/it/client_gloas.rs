@@ -290,6 +290,39 @@ async fn the_committees_data_is_requested_in_both_ways_and_may_be_none() {
     assert_eq!(both.payload_attestation_data(Slot(9)).await.expect("the other one saw it"), Some(data));
 }
 
+/// Lighthouse responds to every route that it lacks with status 400.
+#[tokio::test]
+async fn a_second_form_that_the_beacon_node_lacks_does_not_hide_why_it_rejected_the_first() {
+    let rejects = |message: &'static str| {
+        move || async move { (StatusCode::BAD_REQUEST, axum::Json(json!({ "code": 400, "message": message }))) }
+    };
+    let routes = Router::new()
+        .route(DATA, get(rejects("the real reason")))
+        .route("/eth/v2/validator/duties/proposer/1", get(rejects("the real reason")))
+        .route("/eth/v4/validator/blocks/9", post(rejects("the real reason")).get(rejects("no such route")))
+        .route(&format!("{DATA}/9"), get(rejects("no such route")))
+        .route("/eth/v1/validator/duties/proposer/1", get(rejects("no such route")))
+        .route("/eth/v2/validator/duties/proposer/2", get(rejects("no such route")))
+        .route("/eth/v1/validator/duties/proposer/2", get(|| async { StatusCode::BAD_GATEWAY }));
+    let node = Node::start(routes).await;
+    let client = client([node.url()]);
+
+    let errors = [
+        client.payload_attestation_data(Slot(9)).await.expect_err("rejected"),
+        client.proposer_duties(eth::Epoch(1)).await.expect_err("rejected"),
+        client
+            .produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(0))
+            .await
+            .expect_err("rejected"),
+    ];
+    for text in errors.map(|error| error.to_string()) {
+        assert!(text.contains("the real reason") && text.contains("no such route"), "{text}");
+    }
+
+    let failure = client.proposer_duties(eth::Epoch(2)).await.expect_err("it fails").to_string();
+    assert!(failure.contains("502") && !failure.contains("no such route"), "{failure}");
+}
+
 /// Some beacon nodes refuse with status 503 until the payload is there or the votes are due.
 #[tokio::test]
 async fn a_node_that_cannot_report_a_payload_yet_stays_healthy() {

@@ -128,11 +128,12 @@ impl ChainClient {
         self.config.status.update(|state| state.are_duties_unknown = are_unknown);
     }
 
-    /// Whether the epoch has started or is about to. Before then, a beacon node may legitimately not know all of its duties, such as those
-    /// of a fork that activates in that epoch.
-    fn is_soon(&self, epoch: Epoch) -> bool {
-        let soon = Slot(self.current_slot().0.saturating_add(SOON_SLOTS));
-        self.config.spec.epoch_of(soon) >= epoch
+    /// Whether a beacon node should know these duties by now, because their epoch has started or is about to. The first payload committees
+    /// are only chosen by the fork itself, so Lighthouse and Lodestar refuse them until Gloas has begun.
+    pub(super) fn are_overdue(&self, kind: DutyKind, epoch: Epoch) -> bool {
+        let (spec, now) = (&self.config.spec, self.current_slot());
+        let is_soon = spec.epoch_of(Slot(now.0.saturating_add(SOON_SLOTS))) >= epoch;
+        is_soon && (kind != DutyKind::PayloadAttestation || spec.fork_at(spec.epoch_of(now)) >= Fork::Gloas)
     }
 
     /// Requests one kind of duty, and retries until the epoch ends.
@@ -173,7 +174,7 @@ impl ChainClient {
                 *members = self.subscribe_sync_members(epoch, std::mem::take(members));
             }
             Ok(_) => {}
-            Err(error) if self.is_soon(epoch) && !requests.is_repeated => {
+            Err(error) if self.are_overdue(kind, epoch) && !requests.is_repeated => {
                 tracing::warn!(topic = "sched", %epoch, %kind, %error, "Failed to fetch duties, retrying");
             }
             Err(error) => {

@@ -76,8 +76,12 @@ impl ChainClient {
                 })
             }),
         };
-        if let Err(error) = &content {
-            self.log_failure(duty, source, error);
+        match &content {
+            Err(error) if has_nothing_to_aggregate(duty, error) => {
+                tracing::debug!(topic = "fetcher", %duty, %error, "Beacon node has nothing to aggregate");
+            }
+            Err(error) => self.log_failure(duty, source, error),
+            Ok(_) => {}
         }
         let Ok(Some(content)) = content else {
             return Input::FetchFailed { duty, source };
@@ -125,8 +129,10 @@ impl ChainClient {
     fn log_failure(&self, duty: Duty, source: Option<BeaconNodeId>, error: &dyn std::fmt::Display) {
         let ChainConfig { client, spec, clock, .. } = &*self.config;
         let due_ns = spec.slot_start_ns(duty.slot).saturating_add(spec.payload_attestation_due_ns());
-        // Some beacon nodes refuse the data of a payload attestation until it is due.
-        if duty.kind == DutyKind::PayloadAttestation && clock.now().0 < due_ns {
+        let end_ns = spec.slot_start_ns(Slot(duty.slot.0.saturating_add(1)));
+        // Some beacon nodes refuse the data of a payload attestation until it is due. Lighthouse also does once the slot is over, which a
+        // node runs into if it starts just then.
+        if duty.kind == DutyKind::PayloadAttestation && !(due_ns..end_ns).contains(&clock.now().0) {
             return;
         }
         let in_use: Vec<_> =
@@ -240,6 +246,13 @@ impl ChainClient {
         }
         Ok(Content::SyncContribution(Arc::new(set)))
     }
+}
+
+/// Whether the beacon nodes only have no aggregate or contribution, which happens to healthy ones. On its permanent subnets Lighthouse
+/// aggregates no attestation that came by gossip, and ignores this node's copy if a peer's came first. A peer's aggregate is then signed
+/// instead, and a duty that is missed gets its own warning.
+fn has_nothing_to_aggregate(duty: Duty, error: &beacon::Error) -> bool {
+    matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) && error.is_not_found()
 }
 
 /// Converts wei to Gwei. Returns `None` if the value is implausibly large.

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 mod blinded;
 mod exits;
+mod fetches;
 mod first_responses;
 mod gloas;
 mod gloas_blocks;
