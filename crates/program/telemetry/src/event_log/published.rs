@@ -65,6 +65,13 @@ impl PublishedLog {
                     attestations.log_once(duty.slot);
                 }
             }
+            // This node saw nobody sign the block. Its peers have done so, or a second signer.
+            EngineEvent::Over(DutyReport { duty, key, missed: None, participants, .. })
+                if duty.kind == DutyKind::Proposer && participants.is_empty() =>
+            {
+                let validator = index_of(key).map(|index| index.0);
+                tracing::info!(topic = "tracker", slot = duty.slot.0, validator, %duty, %key, "Found block on chain that this node did not sign");
+            }
             EngineEvent::Over(report @ DutyReport { duty, key, missed: None, .. })
                 if duty.kind == DutyKind::Proposer =>
             {
@@ -245,6 +252,14 @@ mod tests {
         });
 
         assert_eq!(lines, [""; 0]);
+    }
+
+    #[test]
+    fn a_block_that_nobody_was_seen_to_sign_is_not_called_published() {
+        let lines = logged(|scene| scene.finish(DutyKind::Proposer, &[], None));
+
+        let fields = format!("topic=tracker slot=5 validator=42 duty=5/proposer key={KEY}");
+        assert_eq!(lines, [format!("INFO Found block on chain that this node did not sign {fields}")]);
     }
 
     #[test]
