@@ -4,6 +4,8 @@
 #
 #   SLOT                            seconds a slot; an epoch has 8 (default: 8)
 #   SOLO, VALIDATORS                how many solo validators, and how many of real-faults.sh's cluster (default: 32, as many)
+#   BEACONS                         the sites' beacon nodes, as in "lighthouse prysm lodestar caplin" (default: see lib/real/beacons.sh)
+#   GLOAS                           the epoch of that fork (default: none)
 #   SITES                           the beacon nodes of the four nodes (default: 0 1 2 1,2)
 #   ROUND_TRIP_MS, UPLINK_MBIT      the connections between the nodes (default: 80, 25)
 #   HEALTHY_MINUTES, FAULT_MINUTES  the two parts of real-faults.sh (default: 60, 120)
@@ -24,8 +26,10 @@ fi
 
 validators=${VALIDATORS:-$solo} healthy=${HEALTHY_MINUTES:-60} faulty=${FAULT_MINUTES:-120}
 # Node 0 is never killed, so that one process shows the whole run. Site 0 has the solo validators, and never fails.
-read -ra faults <<< "${FAULTS:-$(echo {freeze,cut}:node0 {kill,freeze,cut}:{node1,node2,node3,beacon1,beacon2,execution1,execution2})}"
-single='(kill|freeze|cut):(node[0-3]|beacon[12]|execution[12])'
+of_sites=$(for i in $(others_than 0); do printf '%s ' {kill,freeze,cut}:{beacon,execution}"$i"; done)
+read -ra faults <<< "${FAULTS:-$(echo {freeze,cut}:node0 {kill,freeze,cut}:node{1,2,3}) $of_sites}"
+last=$((${#site[@]} - 1))
+single="(kill|freeze|cut):(node[0-3]|beacon[1-$last]|execution[1-$last])"
 for fault in "${faults[@]}"; do
   [[ $fault =~ ^$single(\+$single)?$ ]] || { echo "FAULTS: $fault is unknown" >&2; exit 2; }
   [ "${BASH_REMATCH[2]}" != "${BASH_REMATCH[5]}" ] || { echo "FAULTS: $fault names one part twice" >&2; exit 2; }
@@ -101,6 +105,7 @@ play() { # FAULT…
 }
 
 for i in 0 1 2 3; do add_machine "$i"; done
+[ -n "${CHAIN:-}" ] || make_cluster_for_genesis "$validators"
 start_chain
 echo "files and logs: $dir"
 if [ -e "$dir/0/.charon/cluster-lock.json" ]; then for i in 0 1 2 3; do start_node "$i"; done; else make_cluster "$validators"; fi

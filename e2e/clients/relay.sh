@@ -2,7 +2,7 @@
 # A cluster with a dead node proposes every block of a real chain through Flashbots' relay. The builder and the relay's block validation are
 # stand-ins (real/builder.py). See e2e/README.md.
 : "${GETH:?set it to the program geth}" "${RELAY:?set it to the program mev-boost-relay}" "${SLOT:=12}" "${SOLO:=64}"
-unset CHAIN LODESTAR
+unset CHAIN LODESTAR CAPLIN BEACONS GLOAS
 postgres=$(find /usr/lib/postgresql -name initdb -printf '%h\n' 2>/dev/null | sort | tail -n 1)
 if [ -z "$postgres" ] || ! command -v redis-server >/dev/null; then echo "install postgresql and redis-server" >&2; exit 2; fi
 read -ra parts <<< "${PARTS:-prompt:50 slow:8 late:8 missing:8 some:12 unpaid:2}"

@@ -90,7 +90,7 @@ sign_exit() { # NODE VALIDATOR EPOCH
 client_exit() { sign_exit "$@"; } # NODE VALIDATOR EPOCH
 
 start_execution_client() {
-  : "${GETH:?set it to the program geth}" "${PRYSMCTL:?set it to the program prysmctl, which makes the genesis}"
+  : "${GETH:?set it to the program geth}"
   install_wallet
   chain_config 0 > "$config"
   make_genesis "$dir" "$all" "$dir/geth" > "$dir/logs/genesis.log" 2>&1

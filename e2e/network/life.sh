@@ -3,8 +3,8 @@
 # shellcheck source=../lib/machines.sh
 . "$(dirname "$(realpath "$0")")/../lib/machines.sh"
 
-# Only the real chain has blobs.
-all_steps="fee-recipient ${site:+blobs }validators restore replace upgrade consolidation exit"
+# Only the real chain has blobs, and balances that Phalanx has not computed itself.
+all_steps="fee-recipient ${site:+check earnings blobs new-shares }validators restore replace upgrade consolidation exit"
 # shellcheck source=../lib/life/steps.sh
 . "$e2e/lib/life/steps.sh"
 
@@ -59,6 +59,21 @@ step_set-up() {
   make_cluster "$validators"
   all_are_active
 }
+
+# A healthy cluster has nothing to complain of. `check` may advise, as of a second beacon node.
+step_check() {
+  local i logged=()
+  all_are_able
+  for i in "${cluster[@]}"; do logged[i]=$(wc -l <"$dir/$i/log"); done
+  let_pass 2
+  for i in "${cluster[@]}"; do
+    type_in "$i" check
+    node_shows "$i" status '.verdict.troubles == []' || { look "$i" status >&2; exit 1; }
+    if tail -n "+$((logged[i] + 1))" "$dir/$i/log" | grep -E ' (WARN|ERROR) ' >&2; then exit 1; fi
+  done
+}
+
+step_earnings() { (on "${cluster[1]}" python3 -B "$e2e/clients/earnings.py" "$phalanx" .charon "$judging" 2); }
 
 step_blobs() {
   local filled

@@ -27,7 +27,7 @@ class Beacon:
         self.url = url
         self.spec = self.ask("v1/config/spec")
         self.genesis = int(self.ask("v1/beacon/genesis")["genesis_time"])
-        self.slot_seconds = int(self.spec["SECONDS_PER_SLOT"])
+        self.slot_seconds = int(self.spec["SLOT_DURATION_MS"]) // 1000
         self.epoch_slots = int(self.spec["SLOTS_PER_EPOCH"])
 
     def ask(self, path: str, body: Any = None) -> Any:

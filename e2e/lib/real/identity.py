@@ -1,4 +1,4 @@
-"""Gives the beacon node of a site a new identity, as files for Prysm and for Lodestar, and prints its peer ID.
+"""Gives the beacon node of a site a new identity, as a file for each client, and prints its peer ID.
 
 identity.py SITE_DIRECTORY
 """
@@ -31,7 +31,9 @@ def peer_id(public: bytes) -> str:
 def main() -> None:
     site, secret = Path(sys.argv[1]), os.urandom(32)
     public = libp2p_key(keys.PrivateKey(secret).public_key.to_compressed_bytes())
-    (site / "p2p-key").write_text(secret.hex())
+    for file in ("p2p-key", "lighthouse/beacon/network/key", "caplin/caplin-nodekey"):
+        (site / file).parent.mkdir(parents=True, exist_ok=True)
+        (site / file).write_text(secret.hex())
     encoded = {"pubKey": base64.b64encode(public).decode(), "privKey": base64.b64encode(libp2p_key(secret)).decode()}
     (site / "lodestar").mkdir(exist_ok=True)
     (site / "lodestar/peer-id.json").write_text(json.dumps({"id": peer_id(public), **encoded}))

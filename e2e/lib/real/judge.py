@@ -7,19 +7,41 @@ judge.py URL FILE verdict OWNER [--json]     the duties of the owner's validator
 import json
 import sys
 import time
+import urllib.error
 from collections import Counter
 from collections.abc import Iterator
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
 from api import Beacon
 
 
+def account_of_payload(beacon: Beacon, root: str, body: Any) -> dict[str, Any]:
+    """From Gloas on, a payload is published after its block, and may be missing."""
+    if "execution_payload" in body:
+        payload, commitments, account = body["execution_payload"], body["blob_kzg_commitments"], {}
+    else:
+        try:
+            payload = beacon.ask(f"v1/beacon/execution_payload_envelopes/{root}")["message"]["payload"]
+        except urllib.error.HTTPError as error:
+            if error.code != HTTPStatus.NOT_FOUND:
+                raise
+            return {"has_payload": False}
+        commitments = body["signed_execution_payload_bid"]["message"]["blob_kzg_commitments"]
+        account = {"has_payload": True}
+    return account | {
+        "fee_recipient": payload["fee_recipient"].lower(),
+        "blobs": len(commitments),
+        "withdrawals": [[int(each["validator_index"]), int(each["amount"])] for each in payload["withdrawals"]],
+    }
+
+
 def account_of_slot(beacon: Beacon, slot: int, proposer: int, root: str | None) -> dict[str, Any]:
     if root is None:
         return {"slot": slot, "proposer": proposer, "reward": None}
     block = beacon.ask(f"v2/beacon/blocks/{root}")["message"]
-    body, payload = block["body"], block["body"]["execution_payload"]
+    body = block["body"]
     seats = beacon.ask(f"v1/beacon/states/{slot}/sync_committees")["validators"]
     bits = int.from_bytes(bytes.fromhex(body["sync_aggregate"]["sync_committee_bits"][2:]), "little")
     sync_rewards = beacon.ask(f"v1/beacon/rewards/sync_committee/{root}", [])
@@ -27,9 +49,11 @@ def account_of_slot(beacon: Beacon, slot: int, proposer: int, root: str | None) 
         "slot": slot,
         "proposer": int(block["proposer_index"]),
         "reward": int(beacon.ask(f"v1/beacon/rewards/blocks/{root}")["total"]),
-        "fee_recipient": payload["fee_recipient"].lower(),
-        "blobs": len(body["blob_kzg_commitments"]),
-        "withdrawals": [[int(each["validator_index"]), int(each["amount"])] for each in payload["withdrawals"]],
+        **account_of_payload(beacon, root, body),
+        # The seats of the previous slot's payload committee that this block has a vote of.
+        "payload_votes": sum(
+            int(each["aggregation_bits"], 16).bit_count() for each in body.get("payload_attestations", [])
+        ),
         "slashings": len(body["proposer_slashings"]) + len(body["attester_slashings"]),
         "seats": [[int(validator), bool(bits >> seat & 1)] for seat, validator in enumerate(seats)],
         "sync_rewards": [[int(each["validator_index"]), int(each["reward"])] for each in sync_rewards],
@@ -96,6 +120,8 @@ def duties(epoch: Any, validators: set[int]) -> Iterator[tuple[str, int, int, bo
     for slot in epoch["slots"]:
         if slot["proposer"] in validators:
             yield "block of slot", slot["slot"], slot["proposer"], slot["reward"] is not None
+            if "has_payload" in slot:
+                yield "payload of slot", slot["slot"], slot["proposer"], slot["has_payload"]
         for validator, has_signed in slot.get("seats", []):
             if validator in validators:
                 yield "sync message of slot", slot["slot"] - 1, validator, has_signed
@@ -104,7 +130,7 @@ def duties(epoch: Any, validators: set[int]) -> Iterator[tuple[str, int, int, bo
 def verdict(beacon: Beacon, epochs: list[Any], owner: str) -> dict[str, Any]:
     ours = validators_of(beacon, owner)
     slots = [slot for epoch in epochs for slot in epoch["slots"]]
-    blocks = [slot for slot in slots if slot["proposer"] in ours and slot["reward"] is not None]
+    blocks = [slot for slot in slots if slot["proposer"] in ours and "fee_recipient" in slot]
     all_duties = [duty for epoch in epochs for duty in duties(epoch, set(ours))]
     missed = Counter(f"{kind} {when}" for kind, when, _, is_done in all_duties if not is_done)
     fee_recipients: list[dict[str, Any]] = []
@@ -121,6 +147,7 @@ def verdict(beacon: Beacon, epochs: list[Any], owner: str) -> dict[str, Any]:
         "duties": {"done": len(all_duties) - missed.total(), "missed": missed.total()},
         "missed": missed,
         "slashings": sum(slot.get("slashings", 0) for slot in slots),
+        "blocks_by_payload_votes": Counter(slot["payload_votes"] for slot in slots if "has_payload" in slot),
         "fee_recipients": fee_recipients,
         "blobs": {block["slot"]: block["blobs"] for block in blocks if block["blobs"]},
         "exits": [

@@ -99,7 +99,12 @@ def main() -> None:
         missed = Counter((kind, when) for kind, when, _, is_done in duties(epoch, ours) if not is_done)
         for (kind, when), count in missed.items():
             slots = [slot["slot"] for slot in epoch["slots"]] if "epoch" in kind else [when]
-            duty = {"attestation": "attester", "block": "proposer", "sync": "sync_message"}[kind.split()[0]]
+            duty = {
+                "attestation": "attester",
+                "block": "proposer",
+                "payload": "execution_payload_envelope",
+                "sync": "sync_message",
+            }[kind.split()[0]]
             lines = [line for line in said if any(re.search(rf"\b{slot}/{duty}\b", line) for slot in slots)]
             reasons = Counter(reason for line in lines for reason in re.findall(r'reason="?(\w+)', line))
             fault = " ".join(fault_of.get(epoch["epoch"], ["disturbed" if epoch["epoch"] in disturbed else "healthy"]))
