@@ -13,7 +13,8 @@ use bls::{SecretKey, ShareIndex};
 use cluster::{Artefact, GroupKey, Lock, Validator};
 use custody::{CombinedKeys, EnvelopeKey, Passphrase, ShareExport};
 use error_help::Explanation;
-use store::{cluster_files, directory, names};
+use store::lock_rotation::RemovedShares;
+use store::{DataDirectory, cluster_files, directory, names};
 use zeroize::Zeroizing;
 
 use crate::arguments::Combine;
@@ -38,6 +39,7 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     let nodes = node_directories(arguments)?;
     let lock = common_lock(&nodes)?;
     warn_of_risks(&lock);
+    warn_of_removed_shares(&nodes);
     if !arguments.yes {
         terminal::confirm("Reconstruct the full validator keys?", "combine")?;
     }
@@ -144,6 +146,19 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
         }
     }
     Ok(lock)
+}
+
+/// The operators delete their directories after dissolving a cluster.
+fn warn_of_removed_shares(nodes: &[PathBuf]) {
+    let has_shares =
+        |node: &&PathBuf| !RemovedShares::all(&DataDirectory::at(node)).is_ok_and(|all| all.is_empty());
+    if let Some(node) = nodes.iter().find(has_shares) {
+        eprintln!(
+            "WARNING: the keys of removed validators are not included, and {} still has their shares. Hand them over with `phalanx keys \
+             export`, or exit them, before you delete any node's directory.",
+            node.join(names::REMOVED_VALIDATORS).display()
+        );
+    }
 }
 
 fn warn_of_risks(lock: &Lock) {

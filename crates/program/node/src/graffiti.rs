@@ -22,6 +22,16 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     let keys: Vec<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
     let Entries { mut by_key, mut in_order } = text.map(parse).transpose()?.unwrap_or_default();
 
+    // A removal moves the later validators up, and the node cannot tell for which lock a list was written.
+    if in_order.len() > 1 && lock.definition.removals() > 0 {
+        tracing::warn!(
+            topic = "app",
+            help = r"write PUBKEY=TEXT for each validator, or \, for a comma within one text",
+            "Ignoring --graffiti: a list in lock order cannot be used once validators have been removed"
+        );
+        in_order.clear();
+    }
+
     // With a single validator there is no list, and a comma is part of the text.
     if let (Some(text), [_], true) = (text, keys.as_slice(), by_key.is_empty() && in_order.len() > 1) {
         in_order = vec![bytes(text)?];
@@ -150,6 +160,24 @@ mod tests {
         assert!(texts(None, &lock)[0].starts_with("phalanx/"));
         assert!(of_validators(Some(&"x".repeat(33)), &lock).is_err());
         assert!(of_validators(Some(&"é".repeat(17)), &lock).is_err(), "bytes count, not letters");
+    }
+
+    #[test]
+    fn a_removal_gives_no_validator_anothers_entry() {
+        for remaining in [1, 2] {
+            let mut lock = lock(remaining + 1);
+            lock.definition.remove_validators(&[0].into());
+            lock.validators.remove(0);
+
+            for list in ["acme,bolt", "acme,bolt,cork", "Acme Staking Limited,Bolt Capital Partners"] {
+                assert_eq!(texts(Some(list), &lock), texts(None, &lock));
+            }
+            assert_eq!(texts(Some("pool"), &lock)[0], "pool");
+            assert_eq!(
+                texts(Some(&format!("pool,{}=bolt", lock.validators[0].group_key.0)), &lock)[0],
+                "bolt"
+            );
+        }
     }
 
     #[test]

@@ -54,6 +54,12 @@ fn parse(bytes: &[u8], delimiter: Delimiter) -> anyhow::Result<Vec<Row>> {
     for record in format.from_reader(text.as_bytes()).records() {
         let record = record?;
         let line = lines.line_of(&record);
+        ensure!(
+            !record.iter().any(has_swallowed_a_row),
+            Explanation::new(format!("line {line}: a quoted cell runs on into a line with an address"))
+                .help("Close the quotation mark on that line, or remove it")
+        );
+
         match columns {
             None => columns = header(&record).with_context(|| format!("line {line}"))?,
             Some(_) if record.iter().all(str::is_empty) => {}
@@ -68,6 +74,13 @@ fn parse(bytes: &[u8], delimiter: Delimiter) -> anyhow::Result<Vec<Row>> {
     );
     ensure!(!rows.is_empty(), "it lists no validators");
     Ok(rows)
+}
+
+/// A stray quotation mark makes the following rows part of its cell.
+fn has_swallowed_a_row(cell: &str) -> bool {
+    let is_address = |word: &str| word.len() == 42 && word.starts_with("0x");
+    let (_, later_lines) = cell.split_once(['\r', '\n']).unwrap_or_default();
+    later_lines.split(|c: char| !c.is_ascii_alphanumeric()).any(is_address)
 }
 
 /// Finds the line on which each record starts. A record's own position lies before any line breaks that the reader has skipped.
@@ -164,6 +177,11 @@ mod tests {
             ("", "no header row"),
             ("7,ADDRESS", "no header row"),
             ("validator;fee recipient\n7;ADDRESS", "--csv-delimiter"),
+            ("validator,fee recipient,note\n7,ADDRESS,\"big\n8,ADDRESS,", "line 2: a quoted cell runs on"),
+            (
+                "validator,fee recipient,note\n7,ADDRESS,\"a\n8,ADDRESS,\"b\n9,ADDRESS,",
+                "line 2: a quoted cell runs on",
+            ),
             ("validator,fee recipient\n", "lists no validators"),
             ("validator,pubkey,fee recipient\n7,7,ADDRESS", "line 1: the columns `validator` and `pubkey`"),
             ("validator,fee recipient\r\n7,ADDRESS\r\n8", "line 3: invalid fee recipient ``"),

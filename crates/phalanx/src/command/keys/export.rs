@@ -69,7 +69,8 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
     let validators = count(lines.len(), "validator");
     eprintln!(
         "This will export your key shares of {validators}:\n{}\nWith a threshold of exports, the recipient has the FULL KEYS and can \
-         exit these validators or get them slashed.\nExport them for one recipient only, and compare this verification code with the \
+         exit these validators or get them slashed.\nFirst make a new backup and destroy the older ones: a cluster restored from \
+         those would sign for these validators again.\nExport them for one recipient only, and compare this verification code with the \
          recipient by phone or in person:\n\n    {}\n",
         lines.join("\n"),
         verification_code(&recipient)
