@@ -1,26 +1,20 @@
 //! Sets up the async runtime and logging for a command.
 
 use anyhow::Context;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
 use crate::arguments::{Log, LogColor, LogFormat};
 use crate::errors::wrong_usage;
 
 /// Creates a tokio runtime with one worker thread per CPU.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
-    start_runtime(&mut Builder::new_multi_thread())
-}
-
-/// Creates the runtime for one of a node's processes. It has one worker thread, because a second would be woken for almost every message.
-/// Cryptography, files and large responses are handled on blocking threads.
-pub(crate) fn node_runtime() -> anyhow::Result<Runtime> {
-    start_runtime(Builder::new_multi_thread().worker_threads(1))
-}
-
-fn start_runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
     // The default of ten seconds would end and restart the blocking threads in every slot.
     let keep_alive = std::time::Duration::from_secs(60);
-    builder.enable_all().thread_keep_alive(keep_alive).build().context("cannot start the async runtime")
+    tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .thread_keep_alive(keep_alive)
+        .build()
+        .context("cannot start the async runtime")
 }
 
 /// Initialises logging from the log flags.

@@ -18,7 +18,7 @@ use self::greeting::Greeting;
 use crate::arguments::{Command, LogColor, P2P_PORT, Run, Secret};
 use crate::command::cluster_files::require_signed;
 use crate::command::version;
-use crate::environment::{node_runtime, start_log};
+use crate::environment::{runtime, start_log};
 use crate::errors::wrong_usage;
 use crate::settings::Settings;
 use crate::signals::{self, StopSignals};
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
         tracing::warn!(topic = "cmd", "{}", terminal::one_line(&warning));
     }
     let config = config(&arguments, log_counters)?;
-    let runtime = node_runtime()?;
+    let runtime = runtime()?;
     let verified = runtime.block_on(verify_wallets(&arguments))?;
     let ignored_settings = settings.mistakes.clone();
     let config = node::Config { wallets_verified: verified.is_some(), ignored_settings, ..config };
@@ -105,7 +105,7 @@ pub(crate) fn confined() -> anyhow::Result<()> {
         ..config
     };
     telemetry::panics::end_the_process();
-    let runtime = node_runtime()?;
+    let runtime = runtime()?;
     let ended = runtime.block_on(node::run_confined(config, keeper));
     runtime.shutdown_timeout(Duration::from_secs(2));
     Ok(ended?)

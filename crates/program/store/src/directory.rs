@@ -12,8 +12,6 @@ use bls::SecretKey;
 use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
 use custody::{NodeShares, Passphrase, Protection};
 use slashing::Interchange;
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::block_in_place;
 
 use crate::{Error, names};
 
@@ -283,14 +281,6 @@ pub fn write_new(
 /// # Errors
 /// The path names no file, or neither the file nor its directory can be written.
 pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
-    // A node has one worker thread, which must not wait for a slow disk.
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => block_in_place(|| replace_and_sync(path, bytes, mode)),
-        _ => replace_and_sync(path, bytes, mode),
-    }
-}
-
-fn replace_and_sync(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let Some((parent, name)) = split(path) else {
         return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
     };

@@ -1,6 +1,5 @@
 //! The monitoring endpoint: `/metrics`, `/livez` and `/readyz`. The node adds the pages of the dashboard.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +23,6 @@ use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use store::clock::Clock;
 use tokio::net::TcpListener;
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
@@ -35,27 +33,6 @@ use crate::starting;
 
 /// For how many epochs a one-off failure, such as a missed block, keeps the `phalanx_losing` gauge set.
 const LOSING_EPOCHS: u64 = 3;
-
-/// Keeps the time that it takes to render a large cluster's status away from the thread that runs the duties.
-async fn serve_on_own_thread(
-    listener: TcpListener,
-    router: Router,
-    limits: ServerConfig,
-    shutdown: CancellationToken,
-) -> io::Result<()> {
-    let _stops_thread = shutdown.clone().drop_guard();
-    let listener = listener.into_std()?;
-    let serve = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(async {
-            beacon::server::serve(TcpListener::from_std(listener)?, router, &limits, shutdown).await
-        })
-    };
-
-    let (sender, ended) = oneshot::channel();
-    std::thread::Builder::new().name("monitoring".to_owned()).spawn(move || sender.send(serve()))?;
-    ended.await.map_err(io::Error::other)?
-}
 
 /// The HTTP server at the monitoring address. It starts before the node has connected to a beacon node, so `/metrics`, `/livez` and
 /// `/readyz` are available during startup. The dashboard is added once the node is running.
@@ -99,9 +76,9 @@ impl Endpoint {
             drain_timeout: Duration::from_secs(1),
             ..ServerConfig::default()
         };
-        let ended = shutdown.child_token();
+        let ended = shutdown.clone();
         let task = tokio::spawn(async move {
-            if let Err(error) = serve_on_own_thread(listener, router, limits, ended).await {
+            if let Err(error) = beacon::server::serve(listener, router, &limits, ended).await {
                 tracing::error!(topic = "monitor", %error, "the monitoring endpoint stopped");
             }
         });

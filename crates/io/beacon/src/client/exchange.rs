@@ -10,26 +10,12 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::block_in_place;
 use tokio::time::{Instant, timeout};
 
 use super::Client;
 use super::call::{ApiResponse, Call};
 use super::endpoint::Endpoint;
 use crate::error::Problem;
-
-/// The size of a response that takes about a millisecond to decode.
-const LARGE: usize = 128 << 10;
-
-/// Lets the runtime's other tasks go on while a large response is decoded.
-fn decode<T>(response: &ApiResponse, read: impl FnOnce(&ApiResponse) -> T) -> T {
-    if response.body.len() >= LARGE && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
-        block_in_place(|| read(response))
-    } else {
-        read(response)
-    }
-}
 
 impl Client {
     /// Returns a clone of this client whose slow requests may keep running until `deadline`.
@@ -73,7 +59,6 @@ impl Client {
         call: &Call,
         read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
-        let read = |response: &ApiResponse| decode(response, read);
         let Some(form) = &call.plainer_form else {
             return read(&self.request_with_retries(endpoint, call).await?);
         };
@@ -103,7 +88,7 @@ impl Client {
         call: &Call,
         read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
-        decode(&self.send_within(limit, endpoint, call).await?, read)
+        read(&self.send_within(limit, endpoint, call).await?)
     }
 
     async fn request_with_retries(&self, endpoint: &Endpoint, call: &Call) -> Result<ApiResponse, Problem> {
