@@ -132,7 +132,8 @@ impl WatermarkFile {
             return Err(format!("its size of {length} bytes exceeds the limit of {MAX_BYTES}"));
         }
         let json = fs::read(&self.path).map_err(|error| error.to_string())?;
-        let mut lines = json.split(|byte| *byte == b'\n').map(serde_json::from_slice::<Content>);
+        // A power cut can leave zeros in place of an append, and so of its leading line break.
+        let mut lines = json.split(|byte| b"\n\0".contains(byte)).map(serde_json::from_slice::<Content>);
         let mut content = lines.next().expect("a split is never empty").map_err(|error| error.to_string())?;
 
         // A crash can tear or lose any line. The lines before it are still complete up to their own time.
@@ -403,7 +404,7 @@ mod tests {
         }
 
         let mut with_hole = whole;
-        with_hole[ends[0] + 1..ends[1]].fill(0);
+        with_hole[ends[0]..ends[1]].fill(0);
         fs::write(&file.path, with_hole).expect("written");
         assert_eq!(file.load(), after(0));
     }
