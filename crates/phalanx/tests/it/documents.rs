@@ -70,6 +70,7 @@ fn filled(arguments: &str) -> String {
     arguments
         .replace("key 0x…", &format!("key {}", hex(48)))
         .replace("keys 0x…", &format!("keys {}", hex(48)))
+        .replace("validators 0x…", &format!("validators {}", hex(48)))
         .replace("signature 0x…", &format!("signature {}", hex(65)))
         .replace("0x…", &hex(20))
         .replace("enr:…", record)
@@ -135,12 +136,14 @@ fn the_book_has_every_page() {
 #[ignore = "takes over five seconds"]
 fn every_flag_in_the_guides_exists() {
     let about_other_programs = ["clients.md", "eth-docker.md", "kubernetes.md", "mev-boost.md", "reasons.md"];
-    let of_other_programs = "backup-dir check datadir decrypt detach entrypoint file follow http-host-allowlist ignore-missing input \
+    let of_other_programs = "backup-dir check datadir decrypt detach entrypoint file follow http http-host-allowlist ignore-missing \
+                             import-all-attestations input subscribe-all-subnets \
                              key-manager-api-enabled list local-block-value-boost locked mode now owner path repo rest-api-host-allowlist \
                              rm slashing-protection-export-dir stateless target volumes wallet-dir";
     let own = COMMANDS
         .into_iter()
         .chain([&["report"][..], &["fleet", "status"], &["fleet", "restart"]])
+        .chain([&["suggest", "remove-validators"][..], &["keys", "export"], &["keys", "drop-removed"]])
         .flat_map(flags);
     let known: BTreeSet<String> = own.chain(of_other_programs.split(' ').map(str::to_owned)).collect();
     let mut unknown = Vec::new();
