@@ -122,7 +122,8 @@ start_sites() {
   [ -n "${GLOAS:-}" ] || echo 'GLOAS_FORK_EPOCH: 18446744073709551615' >>"$config"
   make_genesis "$dir/hub" "$solo" "${directories[@]}" >"$dir/hub/log" 2>&1
   echo 0 >"$dir/hub/deposit_contract_block.txt"
-  for i in "${!site[@]}"; do start_execution "$i"; start_beacon "$i"; done
+  # Two Lighthouse nodes that dial each other in the same millisecond lose the connection, and do not dial again.
+  for i in "${!site[@]}"; do start_execution "$i"; start_beacon "$i"; sleep 2; done
 }
 
 start_chain() {
