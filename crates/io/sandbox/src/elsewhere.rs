@@ -33,7 +33,7 @@ pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
 
 /// The interval at which the parent of a sandboxed process must send a heartbeat with [`send_pulse`]. On Linux, the sandboxed process
 /// suspends itself after missing several heartbeats in a row.
-pub const PULSE: std::time::Duration = std::time::Duration::from_secs(2);
+pub const PULSE: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// Does nothing, because this system does not support sandboxing. On Linux, this sends a heartbeat (the pulse) to a sandboxed child
 /// process.

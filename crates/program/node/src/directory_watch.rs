@@ -16,6 +16,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// A command writes several files in a row.
 const BETWEEN_NOTICES: Duration = Duration::from_millis(50);
 
+/// How much longer the fallback takes while the node rests. No command relies on it.
+const RESTING_FACTOR: u32 = 9;
+
 /// Tells a task when to reread its files. Each task has its own clone, and every clone is told of every change.
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
@@ -46,7 +49,10 @@ impl DirectoryWatch {
     /// Returns true if the caller should reread its files, because one has changed or `fallback` has elapsed since its last read.
     pub(crate) fn should_read(&mut self) -> bool {
         let changes = self.changes.load(Ordering::SeqCst);
-        let is_current = self.seen.is_some_and(|(seen, at)| seen == changes && at.elapsed() < self.fallback);
+        let factor = if store::ticks::is_resting() { RESTING_FACTOR } else { 1 };
+        let fallback = self.fallback.saturating_mul(factor);
+
+        let is_current = self.seen.is_some_and(|(seen, at)| seen == changes && at.elapsed() < fallback);
         if !is_current {
             self.seen = Some((changes, Instant::now()));
         }

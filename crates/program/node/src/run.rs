@@ -131,7 +131,7 @@ async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counter
         telemetry::usage::note_keeper(processor);
         counters.add(logged);
         log_refused_calls();
-        store::ticks::next(REPORT_INTERVAL).await;
+        store::ticks::next_seldom(REPORT_INTERVAL).await;
     }
 }
 

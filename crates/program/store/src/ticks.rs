@@ -13,6 +13,9 @@ use crate::clock::{next_tick, next_tick_since};
 /// Lets a task see what the other tasks have made of an event.
 const AWAKE_FOR: Duration = Duration::from_secs(3);
 
+/// The number of resting periods between two ticks of [`next_seldom`].
+const SELDOM: u32 = 5;
+
 /// A process runs one node.
 static SCHEDULE: Schedule = Schedule::new();
 
@@ -30,7 +33,17 @@ pub struct Rest {
 
 /// Waits for the next run of a task with this period.
 pub fn next(period: Duration) -> Tick {
-    Box::pin(SCHEDULE.next(period))
+    Box::pin(SCHEDULE.next(period, 1))
+}
+
+/// Like [`next`], for a task that a resting node need not run in every slot.
+pub fn next_seldom(period: Duration) -> Tick {
+    Box::pin(SCHEDULE.next(period, SELDOM))
+}
+
+/// Whether the node rests.
+pub fn is_resting() -> bool {
+    SCHEDULE.state.lock().current_rest().is_some()
 }
 
 /// Waits for as long as the node rests, up to `limit`.
@@ -74,14 +87,14 @@ impl Schedule {
         Schedule { state: Mutex::new(State { rest: None, awake_until: None }), woken: Notify::const_new() }
     }
 
-    async fn next(&self, period: Duration) {
+    async fn next(&self, period: Duration, resting_periods: u32) {
         let woken = self.woken.notified();
         let rest = self.state.lock().current_rest();
         let Some(rest) = rest else { return next_tick(period).await };
 
         tokio::select! {
             () = woken => {}
-            () = next_tick_since(rest.origin.into_std(), rest.period.max(period)) => {}
+            () = next_tick_since(rest.origin.into_std(), (rest.period * resting_periods).max(period)) => {}
         }
     }
 
@@ -119,7 +132,7 @@ mod tests {
         for wake in wakers {
             let schedule = Schedule::new();
             schedule.allow_rest(Some(Rest { period: DAY, origin: Instant::now() }));
-            let mut tick = Box::pin(schedule.next(Duration::from_millis(1)));
+            let mut tick = Box::pin(schedule.next(Duration::from_millis(1), 1));
             assert!((&mut tick).now_or_never().is_none());
 
             wake(&schedule);

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 /// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process assumes that its
 /// parent is suspended, and suspends itself too.
-pub const PULSE: Duration = Duration::from_secs(2);
+pub const PULSE: Duration = Duration::from_secs(4);
 
 /// If all these waits end without a pulse, the process assumes that its parent is suspended, and suspends itself too. The parent's next
 /// pulse resumes it.
 ///
 /// The code counts timeouts, not elapsed time, so a long sleep of the whole machine ends only one wait.
-const WAITS_MS: [i32; 3] = [2_500, 750, 750];
+const WAITS_MS: [i32; 3] = [4_500, 750, 750];
 
 /// Returns the signal set that contains only `SIGCONT`.
 fn sigcont_only() -> libc::sigset_t {

@@ -16,10 +16,6 @@ use crate::chain::ChainClient;
 /// How many slots before a proposal its proposer preferences are resent.
 const REMINDED_SLOTS: u64 = 2;
 
-/// How far into each slot, in percent, the fee recipients are resent. No duty is due then, and the beacon nodes have not yet prepared the
-/// next payload.
-const REMINDER_PERCENT: i64 = 58;
-
 /// The backoff between attempts to send the fee recipients, in seconds.
 const RETRY_DELAYS_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
@@ -122,10 +118,11 @@ impl ChainClient {
         }
     }
 
-    /// Resends the fee recipients to the beacon nodes once per slot, whether or not the slot has a block. Never returns.
+    /// Resends the fee recipients to the beacon nodes once per slot, whether or not the slot has a block. At the first heartbeat no duty is
+    /// due, and the beacon nodes have not yet prepared the next payload. Never returns.
     pub(crate) async fn keep_reminding(&self) {
         let spec = &self.config.spec;
-        let reminder_ns = spec.slot_duration_ns() / 100 * REMINDER_PERCENT;
+        let reminder_ns = duty::heartbeat_ns(spec);
         let mut slot = self.current_slot();
         loop {
             let at = Time(spec.slot_start_ns(slot).saturating_add(reminder_ns));

@@ -47,6 +47,7 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
             chain.config.status.update(|observed| observed.proposer_config = state);
         }
 
-        store::ticks::next(POLL_INTERVAL).await;
+        let next = if has_client { store::ticks::next } else { store::ticks::next_seldom };
+        next(POLL_INTERVAL).await;
     }
 }
