@@ -420,6 +420,9 @@ impl World {
         }
         self.trace_start(node);
         self.step(node, Input::Tick);
+        if self.settings.gathers_proofs {
+            self.step(node, Input::GathersProofs(true));
+        }
         self.read_brake(node);
         self.name_clients(node);
         self.learn_fee_changes(node);

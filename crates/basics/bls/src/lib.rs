@@ -47,6 +47,7 @@ mod secret;
 mod session;
 mod sharing;
 mod signature;
+mod unanimous;
 
 pub use batch::{
     Claim, CompressedSharing, decode_keys, decode_sharings, verify_batch, verify_batch_with_hashes,
@@ -64,3 +65,4 @@ pub use signature::{
     GroupSignature, PartialSignature, Signature, aggregate, aggregate_partials, decode_with_quorums,
     fast_aggregate_verify,
 };
+pub use unanimous::{MOST_UNANIMOUS, interpolate_unanimous};

@@ -32,6 +32,7 @@ mod statuses;
 mod submit;
 mod sync_head;
 mod timers;
+mod unanimous;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -179,6 +180,7 @@ pub struct Engine {
     /// lists of what each supports, which Charon calls the priority protocol.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
+    gathers_proofs: bool,
     /// The running background jobs that verify or combine signatures, each with the slot in which it started.
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
@@ -274,6 +276,7 @@ impl Engine {
             plural_readers: BTreeMap::new(),
             common: None,
             selections: Selections::default(),
+            gathers_proofs: false,
             jobs: BTreeMap::new(),
             next_job: 0,
             swept: Slot(0),
@@ -306,6 +309,7 @@ impl Engine {
             }
             Input::Builders(builders) => self.config.builders = builders,
             Input::TakesBuilders(takes_builders) => self.config.takes_builders = takes_builders,
+            Input::GathersProofs(gathers_proofs) => self.gathers_proofs = gathers_proofs,
             Input::Slashed(slashed) => self.handle_seen_slashings(slashed, out),
             Input::Brake(stored) => self.handle_stored_brake(stored, out),
             Input::SharesContradicted(are_contradicted) => {

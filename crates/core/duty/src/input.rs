@@ -35,6 +35,8 @@ pub enum Input {
     /// If the operator has not set `--builder-api`, the node adopts the setting of the majority of operators. The caller sends this input
     /// whenever that changes the node's setting.
     TakesBuilders(bool),
+    /// Sets whether selection proofs may wait for every node's partial. False at first, since an external client may block on its request.
+    GathersProofs(bool),
     /// The stored state of the brake. Sent at startup, and when the operator releases the brake.
     Brake(BrakeRecord),
     /// Sets whether a resharing seems to have replaced this node's key shares. While true, the node signs no attestations or blocks.

@@ -103,7 +103,7 @@ pub use input::{
     JobId, PayloadMember, ProposerSlot, RequestId, SyncMember,
 };
 pub use leader_shares::{Lead, LeaderShare};
-pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
+pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verification, Verify, WantedContribution};
 pub use partial::{Assignment, Partial, PartialSet, Signed};
 pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};
 pub use preferred::Preferred;

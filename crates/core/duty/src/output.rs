@@ -376,4 +376,25 @@ pub struct Combine {
     pub signing_root: Root,
     /// At least a threshold of partial signatures of distinct shares.
     pub partials: Vec<(ShareIndex, SignatureBytes)>,
+    /// When the result needs a pairing check.
+    pub verification: Verification,
+}
+
+impl Combine {
+    /// Creates a job whose result is always verified.
+    pub fn new(key: GroupKey, signing_root: Root, partials: Vec<(ShareIndex, SignatureBytes)>) -> Combine {
+        Combine { key, signing_root, partials, verification: Verification::Always }
+    }
+}
+
+/// When a combined signature is verified under the validator's key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// In every case.
+    Always,
+    /// For a selection proof with every node's partial, sorted by share: if they disagree, or if the proof selects an aggregator.
+    IfAggregator {
+        /// The number of validators in the attester's committee.
+        committee_length: u64,
+    },
 }

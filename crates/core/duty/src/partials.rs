@@ -186,20 +186,17 @@ impl PartialSignatures {
     pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Assignment, Combine)> {
         let mut ready = Vec::new();
         for (assignment, gathered) in &mut self.assignments {
-            if gathered.complete.is_some() && !self.may_change || gathered.combining.is_some() {
-                continue;
-            }
-            let Some((root, count)) = gathered.root_with(threshold) else { continue };
-            let is_complete = gathered.complete.as_ref().is_some_and(|complete| complete.root == root);
-            if is_complete || count <= gathered.fruitless {
-                continue;
-            }
+            let Some((root, count)) = gathered.ready_root(threshold, self.may_change) else { continue };
             gathered.combining = Some(Box::new((root, count)));
             let over_root = gathered.partials.iter().filter(|stored| gathered.message(stored).0 == root);
             let partials = over_root.map(|stored| (stored.share, stored.signature)).collect();
-            ready.push((*assignment, Combine { key: assignment.key, signing_root: root, partials }));
+            ready.push((*assignment, Combine::new(assignment.key, root, partials)));
         }
         ready
+    }
+
+    pub(crate) fn is_any_ready(&self, threshold: usize) -> bool {
+        self.assignments.values().any(|gathered| gathered.ready_root(threshold, self.may_change).is_some())
     }
 
     /// Frees memory: for each validator whose partial signatures have been combined, keeps only the combined signature, and accepts no more
@@ -455,6 +452,17 @@ impl Gathered {
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
+    }
+
+    /// Returns the root that should be combined now, and its number of partial signatures.
+    fn ready_root(&self, threshold: usize, may_change: bool) -> Option<(Root, usize)> {
+        if self.complete.is_some() && !may_change || self.combining.is_some() {
+            return None;
+        }
+
+        let (root, count) = self.root_with(threshold)?;
+        let is_complete = self.complete.as_ref().is_some_and(|complete| complete.root == root);
+        (!is_complete && count > self.fruitless).then_some((root, count))
     }
 
     /// Finds a message that has at least `threshold` partial signatures. Returns its signing root and its number of partial signatures.

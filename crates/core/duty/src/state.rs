@@ -109,6 +109,8 @@ pub(crate) enum PlannedStep {
     /// Asks the peers for the full version of the blinded block that the cluster signed, so that this node can publish it. Does nothing if
     /// the block has appeared on chain.
     RequestBlock,
+    /// Stops waiting for the last nodes' partial selection proofs.
+    CombineProofs,
 }
 
 impl DutyState {

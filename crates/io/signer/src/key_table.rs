@@ -9,7 +9,7 @@ use bls::{
 };
 use cluster::{GroupKey, Lock, ShareKey};
 use custody::OwnSignature;
-use duty::{Combination, Combine, Verify};
+use duty::{Combination, Combine, Verification, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
 
@@ -158,15 +158,20 @@ impl KeyTable {
         }
     }
 
+    /// Whether `verify` would accept all items without any cryptography.
+    pub fn are_trusted(&self, items: &[Verify]) -> bool {
+        let own = self.own.lock();
+        items.iter().all(|item| as_trusted(item).is_some_and(|signature| own.contains(&signature)))
+    }
+
     /// Verifies signatures. Returns for each item whether it is valid.
     pub fn verify(&self, items: &[Verify]) -> Vec<bool> {
         let are_own: Vec<bool> = {
             let mut own = self.own.lock();
-            let is_own = |item: &Verify| {
-                item.share
-                    .is_some_and(|share| own.remove(&(item.key, share, item.signing_root, item.signature)))
-            };
-            items.iter().map(is_own).collect()
+            items
+                .iter()
+                .map(|item| as_trusted(item).is_some_and(|signature| own.remove(&signature)))
+                .collect()
         };
         let others: Vec<&Verify> =
             items.iter().zip(&are_own).filter(|(_, is_own)| !**is_own).map(|(item, _)| item).collect();
@@ -201,8 +206,61 @@ impl KeyTable {
         Some(Claim { key, root: item.signing_root.0, signature: item.signature.as_bytes() })
     }
 
-    /// Combines partial signatures and verifies the results. Each result lists the shares whose signatures are invalid.
+    /// Combines partial signatures, and verifies the results as each item demands. Each result lists the shares whose signatures are
+    /// invalid.
     pub fn combine(&self, items: &[Combine]) -> Vec<Combination> {
+        let shortcuts: Vec<Shortcut> = items.iter().map(|item| self.try_shortcut(item)).collect();
+        let others =
+            items.iter().zip(&shortcuts).filter(|(_, shortcut)| !matches!(shortcut, Shortcut::Taken(_)));
+        let others: Vec<&Combine> = others.map(|(item, _)| item).collect();
+        let mut verified = self.combine_and_verify(&others).into_iter();
+
+        // Combining checks only the partials that it uses, so it might not name the one that disagrees. One search per job is enough to
+        // blame a peer, and limits the work that a liar can cause.
+        let mut may_search = true;
+        let finish = |(item, shortcut)| match shortcut {
+            Shortcut::Taken(signature) => {
+                Some(Combination { signature: Some(signature), culprits: Vec::new() })
+            }
+            Shortcut::Disputed if std::mem::take(&mut may_search) => {
+                Some(Combination { culprits: self.culprits(item), ..verified.next()? })
+            }
+            Shortcut::Disputed | Shortcut::NotAllowed => verified.next(),
+        };
+        items.iter().zip(shortcuts).filter_map(finish).collect()
+    }
+
+    fn try_shortcut(&self, item: &Combine) -> Shortcut {
+        let Verification::IfAggregator { committee_length } = item.verification else {
+            return Shortcut::NotAllowed;
+        };
+        let own = item.partials.iter().find_map(|(share, bytes)| {
+            Some((bytes, PartialSignature::new(*share, self.decoded.lock().get(bytes)?.signature)))
+        });
+
+        let partials: Vec<_> = item.partials.iter().map(|(_, bytes)| bytes.as_bytes()).collect();
+        let proof = bls::interpolate_unanimous(self.threshold, &partials, own.map(|(_, partial)| partial));
+        let Some(proof) = proof.map(SignatureBytes) else { return Shortcut::Disputed };
+        if eth::is_aggregator(committee_length, &proof) {
+            return Shortcut::NotAllowed;
+        }
+
+        if let Some((bytes, _)) = own {
+            self.decoded.lock().remove(bytes);
+        }
+        Shortcut::Taken(proof)
+    }
+
+    fn culprits(&self, item: &Combine) -> Vec<ShareIndex> {
+        let Some(keys) = self.keys(&item.key) else { return Vec::new() };
+        let is_wrong = |(share, bytes): &&(ShareIndex, SignatureBytes)| {
+            let partial = PartialSignature::from_bytes(*share, bytes.as_bytes()).ok().zip(keys.share(*share));
+            !partial.is_some_and(|(partial, key)| partial.verify(item.signing_root.as_bytes(), key))
+        };
+        item.partials.iter().filter(is_wrong).map(|(share, _)| *share).collect()
+    }
+
+    fn combine_and_verify(&self, items: &[&Combine]) -> Vec<Combination> {
         let parsed: Vec<Parsed<'_>> = items.iter().map(|item| self.parse_partials(item)).collect();
         let known: Vec<Item<'_>> = items
             .iter()
@@ -255,6 +313,18 @@ impl ValidatorKeys {
     fn share(&self, share: ShareIndex) -> Option<&SharePublicKey> {
         self.shares.get(usize::from(share.number()) - 1)
     }
+}
+
+/// The result of trying to combine a selection proof without a pairing.
+enum Shortcut {
+    Taken(SignatureBytes),
+    NotAllowed,
+    /// The partial signatures lie on no single polynomial.
+    Disputed,
+}
+
+fn as_trusted(item: &Verify) -> Option<TrustedSignature> {
+    Some((item.key, item.share?, item.signing_root, item.signature))
 }
 
 struct Parsed<'a> {

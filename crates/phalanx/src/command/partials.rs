@@ -114,7 +114,7 @@ pub(super) fn combine<M: Copy>(
 ) -> anyhow::Result<Vec<(M, SignatureBytes)>> {
     let item = |(message, partials): (&M, &BTreeMap<ShareIndex, SignatureBytes>)| {
         let (key, signing_root) = to_sign(message);
-        Combine { key, signing_root, partials: partials.iter().map(|(share, one)| (*share, *one)).collect() }
+        Combine::new(key, signing_root, partials.iter().map(|(share, one)| (*share, *one)).collect())
     };
     let combined = keys.combine(&gathered.iter().map(item).collect::<Vec<_>>());
     let complete = |(message, combination): (M, duty::Combination)| {

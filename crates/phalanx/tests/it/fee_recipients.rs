@@ -211,8 +211,7 @@ fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
     };
     let partials = (1..).zip(shares).map(partial).collect();
     let keys = store::cluster_files::key_table(&lock, "lock".as_ref()).expect("valid keys");
-    let combined =
-        keys.combine(&[duty::Combine { key: lock.validators[0].group_key, signing_root: root, partials }]);
+    let combined = keys.combine(&[duty::Combine::new(lock.validators[0].group_key, root, partials)]);
     let frozen =
         eth::SignedValidatorRegistration { message, signature: combined[0].signature.expect("a threshold") };
     let file = serde_json::json!([{ "version": "v1", "v1": frozen }]);

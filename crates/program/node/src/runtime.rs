@@ -103,6 +103,7 @@ pub(crate) struct Runtime {
     withheld: Option<Reason>,
     start_check: Option<StartCheck>,
     is_checking_for_doppelgangers: bool,
+    gathers_proofs: bool,
     /// This node's own consensus messages, which the engine receives like those of peers.
     own_messages: VecDeque<ConsensusMessage>,
     results: mpsc::Receiver<Input>,
@@ -142,6 +143,7 @@ impl Runtime {
             published: telemetry::event_log::PublishedLog::new(parts.engine.threshold()),
             is_checking_for_doppelgangers: parts.engine.is_checking_for_doppelgangers(),
             parts,
+            gathers_proofs: false,
             waiting: BTreeMap::new(),
             next_request: 0,
             query: None,

@@ -73,6 +73,7 @@ impl Line {
             Input::DoubtedPeers(peers) => Line::DoubtedPeers(peers.iter().map(|peer| peer.0).collect()),
             Input::Leave => Line::Leave,
             Input::Builders(builders) => Line::Builders(builders.clone()),
+            Input::GathersProofs(gathers_proofs) => Line::GathersProofs(*gathers_proofs),
             Input::TakesBuilders(takes_builders) => Line::TakesBuilders(*takes_builders),
             Input::Slashed(slashed) => Line::Slashed(slashed.clone()),
             Input::FeeRecipients(changed) => {
@@ -199,6 +200,7 @@ impl Line {
             Line::SharesContradicted(are_contradicted) => Input::SharesContradicted(are_contradicted),
             Line::DoubtedPeers(peers) => Input::DoubtedPeers(peers.into_iter().map(PeerIndex).collect()),
             Line::Builders(builders) => Input::Builders(builders),
+            Line::GathersProofs(gathers_proofs) => Input::GathersProofs(gathers_proofs),
             Line::TakesBuilders(takes_builders) => Input::TakesBuilders(takes_builders),
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),

@@ -414,6 +414,8 @@ fn shown(input: &Input) -> String {
         Input::SharesContradicted(false) => "peers no longer dispute this node's key shares".to_owned(),
         Input::DoubtedPeers(peers) => format!("{} peers cannot confirm the restored key shares", peers.len()),
         Input::Slashed(slashed) => format!("the beacon node reports {} slashed validators", slashed.len()),
+        Input::GathersProofs(true) => "selection proofs wait for all nodes".to_owned(),
+        Input::GathersProofs(false) => "selection proofs no longer wait for all nodes".to_owned(),
         Input::TakesBuilders(true) => "builder blocks enabled to match peers".to_owned(),
         Input::TakesBuilders(false) => "builder blocks disabled to match peers".to_owned(),
         Input::Builders(list) => format!("the cluster lists {} builders", list.builders.len()),

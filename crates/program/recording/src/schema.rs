@@ -190,6 +190,7 @@ pub(crate) enum Line {
     },
     SharesContradicted(bool),
     TakesBuilders(bool),
+    GathersProofs(bool),
     DoubtedPeers(BTreeSet<u8>),
     Slashed(BTreeSet<ValidatorIndex>),
     Resolved(Box<Duties>),

@@ -406,6 +406,7 @@ impl Writer {
             Line::DoubtedPeers(_) => drop(self.context.insert("doubted".to_owned(), packed()?)),
             Line::Slashed(_) => drop(self.context.insert("slashed".to_owned(), packed()?)),
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),
+            Line::GathersProofs(_) => drop(self.context.insert("gathers proofs".to_owned(), packed()?)),
             Line::TakesBuilders(_) => drop(self.context.insert("takes builders".to_owned(), packed()?)),
             Line::Builders(_) => drop(self.context.insert("builders".to_owned(), packed()?)),
             Line::PeerReported { peer, .. } => drop(self.context.insert(format!("told {peer}"), packed()?)),

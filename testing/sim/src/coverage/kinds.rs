@@ -37,6 +37,7 @@ kinds! {
         Input::Leave => Leave,
         Input::FeeRecipients(_) => FeeRecipients,
         Input::Builders(_) | Input::TakesBuilders(_) => Builders,
+        Input::GathersProofs(_) => GathersProofs,
         Input::Brake(_) => Brake,
         Input::SharesContradicted(_) => SharesContradicted,
         Input::DoubtedPeers(_) => DoubtedPeers,

@@ -47,6 +47,8 @@ pub struct Settings {
     pub min_bid_gwei: u64,
     /// Whether clients request one complete selection proof at a time.
     pub one_selection_per_request: bool,
+    /// Whether selection proofs wait for all nodes, as with the built-in validator client.
+    pub gathers_proofs: bool,
     /// Whether clients also query which of their validators aggregate.
     pub queries_aggregators: bool,
     /// Least and greatest delay of a message.
@@ -134,6 +136,7 @@ impl Default for Settings {
             takes_builders: false,
             min_bid_gwei: 0,
             one_selection_per_request: false,
+            gathers_proofs: false,
             queries_aggregators: false,
             delay_ms: (5, 60),
             far_node: None,

@@ -10,4 +10,5 @@ mod encoding;
 mod proof_of_sharing;
 mod session;
 mod shown;
+mod unanimous;
 mod vectors;

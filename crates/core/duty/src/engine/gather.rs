@@ -198,11 +198,22 @@ impl Engine {
     }
 
     fn combine_partials(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if self.may_wait_for_all(duty) {
+            self.combine_unanimous(duty, out);
+        } else {
+            self.combine_with(self.config.threshold, duty, out);
+        }
+    }
+
+    /// Starts combining each of the duty's signatures that has at least `shares` matching partials.
+    pub(super) fn combine_with(&mut self, shares: usize, duty: Duty, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
-        let items = state.signatures.ready(self.config.threshold);
+        let mut items = state.signatures.ready(shares);
         if items.is_empty() {
             return;
         }
+
+        self.relax_verification(duty, &mut items);
         let (assignments, items) = items.into_iter().unzip();
         let job = self.register_job(Job::Combine { duty, assignments, since: self.now });
         out.push(Output::Combine { job, items });

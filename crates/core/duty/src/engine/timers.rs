@@ -146,6 +146,7 @@ impl Engine {
             }
             PlannedStep::SendEnvelope => self.send_payload(duty, out),
             PlannedStep::RequestBlock => self.request_block(duty, out),
+            PlannedStep::CombineProofs => self.combine_with(self.config.threshold, duty, out),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Selection proofs: partial ones in, complete ones out.
 
-use duty::{ClientQuery, DutyKind, PartialSet, Reason, Signed};
+use duty::{ClientQuery, ConsensusRules, DutyKind, Input, PartialSet, Reason, Signed};
 use eth::{AggregatorQuery, CommitteeIndex, Epoch, Slot, SubcommitteeIndex, ValidatorIndex};
 
 use sim::world::chain::validator_index;
@@ -47,6 +47,54 @@ fn a_query_is_held_until_all_its_proofs_are_complete() {
     world.run_until(world.at(0, 4_000));
     assert_eq!((known_proofs(&world, 0), known_proofs(&world, 1)), (8, 8));
     assert!((0..4).all(|node| world.nodes[node].rejections.is_empty()));
+}
+
+fn gathering() -> World {
+    on_demand(Settings { gathers_proofs: true, rules: ConsensusRules::FAST, ..Settings::default() })
+}
+
+#[test]
+fn distant_proofs_wait_for_the_last_node() {
+    let mut world = gathering();
+    (0..3).for_each(|node| send_request(&mut world, node, 8..16));
+    world.run_until(world.at(0, 2_000));
+    assert_eq!(known_proofs(&world, 0), 0);
+
+    send_request(&mut world, 3, 8..16);
+    world.run_until(world.at(0, 2_500));
+
+    assert!((0..4).all(|node| known_proofs(&world, node) == 8));
+}
+
+#[test]
+fn a_node_that_signs_no_proofs_delays_them_by_a_quarter_slot() {
+    let mut world = gathering();
+    (0..3).for_each(|node| send_request(&mut world, node, 8..16));
+
+    world.run_until(world.at(0, 3_900));
+    assert_eq!(known_proofs(&world, 0), 0);
+    world.run_until(world.at(0, 4_500));
+    assert_eq!(known_proofs(&world, 0), 8);
+}
+
+#[test]
+fn proofs_do_not_wait_if_the_duty_is_near_a_peer_is_absent_or_an_external_client_has_come() {
+    type Prepare = fn(&mut World);
+    let cases: [(Prepare, _); 3] = [
+        (|_| {}, 1..4),
+        (|world| world.crash(3), 8..11),
+        (|world| world.inject(0, Input::GathersProofs(false)), 8..11),
+    ];
+    for (case, (prepare, slots)) in cases.into_iter().enumerate() {
+        let mut world = gathering();
+        prepare(&mut world);
+        world.run_until(world.at(0, 9_000));
+
+        (0..3).for_each(|node| send_request(&mut world, node, slots.clone()));
+        world.run_until(world.at(0, 9_500));
+
+        assert_eq!(known_proofs(&world, 0), 3, "case {case}");
+    }
 }
 
 #[test]

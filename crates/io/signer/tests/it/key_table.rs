@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
 use cluster::GroupKey;
 use custody::OwnSignature;
-use duty::{Combine, Verify};
+use duty::{Combine, Verification, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
 use signer::{KeyTable, ValidatorKeys};
 
@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     fn combine(&self, partials: Vec<(ShareIndex, SignatureBytes)>) -> Combine {
-        Combine { key: self.key, signing_root: ROOT, partials }
+        Combine::new(self.key, ROOT, partials)
     }
 
     fn verify(&self, share: Option<usize>, signature: SignatureBytes) -> Verify {
@@ -101,6 +101,47 @@ fn wrong_and_malformed_partials_are_named_and_ignored() {
     for outcome in outcomes {
         assert_eq!(outcome.signature, Some(sign(&cluster.secret, ROOT)));
         assert_eq!(outcome.culprits, [cluster.shares[1].0]);
+    }
+}
+
+/// A committee so large that the test's proofs select no aggregator.
+const NO_AGGREGATOR: Verification = Verification::IfAggregator { committee_length: u64::MAX };
+
+#[test]
+fn a_unanimous_proof_is_verified_only_if_it_selects_an_aggregator() {
+    let cluster = cluster();
+    // The partials agree with each other, but are for another root. Only a pairing can show that.
+    let proof = |verification| Combine {
+        signing_root: Root([6; 32]),
+        verification,
+        ..cluster.combine((0..4).map(|share| cluster.partial(share)).collect())
+    };
+    let items =
+        [Verification::Always, NO_AGGREGATOR, Verification::IfAggregator { committee_length: 1 }].map(proof);
+
+    let signatures: Vec<_> = cluster.table.combine(&items).iter().map(|outcome| outcome.signature).collect();
+
+    assert_eq!(signatures, [None, Some(sign(&cluster.secret, ROOT)), None]);
+}
+
+#[test]
+fn whichever_share_disputes_a_proof_is_named_and_the_proof_is_right() {
+    let cluster = cluster();
+    let proof = |liar: Option<usize>| {
+        let mut partials: Vec<_> = (0..4).map(|share| cluster.partial(share)).collect();
+        if let Some(liar) = liar {
+            partials[liar].1 = sign(&cluster.shares[liar].1, Root([6; 32]));
+        }
+        Combine { verification: NO_AGGREGATOR, ..cluster.combine(partials) }
+    };
+
+    for liar in 0..4 {
+        let outcomes = cluster.table.combine(&[None, Some(liar), None, Some(liar)].map(proof));
+
+        let signatures: Vec<_> = outcomes.iter().map(|outcome| outcome.signature).collect();
+        assert_eq!(signatures, [Some(sign(&cluster.secret, ROOT)); 4]);
+        assert_eq!(outcomes[1].culprits, [cluster.shares[liar].0]);
+        assert!(outcomes[0].culprits.is_empty() && outcomes[2].culprits.is_empty());
     }
 }
 
@@ -179,7 +220,7 @@ fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
         // Shares 1, 2 and 4 need a division.
         let peers = [1, 3].map(|peer| (shares[peer].0, sign(&shares[peer].1, root)));
         let partials = vec![(own, made), peers[0], peers[1]];
-        let outcome = table.combine(&[Combine { key, signing_root, partials }]).remove(0);
+        let outcome = table.combine(&[Combine::new(key, signing_root, partials)]).remove(0);
         let expected = if signing_root == root { (Some(sign(&secret, root)), 0) } else { (None, 3) };
         assert_eq!((outcome.signature, outcome.culprits.len()), expected);
     }
@@ -197,7 +238,7 @@ fn verified_signatures_combine_for_their_root_and_for_no_other() {
     for root in roots {
         for signing_root in roots {
             assert_eq!(cluster.table.verify(&roots.map(own)), [true; 2]);
-            let item = Combine { key: cluster.key, signing_root, partials: partials(root) };
+            let item = Combine::new(cluster.key, signing_root, partials(root));
             let outcome = cluster.table.combine(&[item]).remove(0);
             let expected =
                 if signing_root == root { (Some(sign(&cluster.secret, root)), 0) } else { (None, 3) };

@@ -252,10 +252,9 @@ fn combine(
             None => _ = wrong.insert(share),
         }
     }
-    let item = |(position, (key, exit)): (usize, &(GroupKey, eth::VoluntaryExit))| Combine {
-        key: *key,
-        signing_root: Signed::Exit(*exit).signing_root(&spec),
-        partials: opened.iter().map(|(share, signatures)| (*share, signatures[position])).collect(),
+    let item = |(position, (key, exit)): (usize, &(GroupKey, eth::VoluntaryExit))| {
+        let partials = opened.iter().map(|(share, signatures)| (*share, signatures[position]));
+        Combine::new(*key, Signed::Exit(*exit).signing_root(&spec), partials.collect())
     };
     let combined =
         key_table(pending_changes)?.combine(&exits.iter().enumerate().map(item).collect::<Vec<_>>());

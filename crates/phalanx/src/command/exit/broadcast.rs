@@ -184,7 +184,7 @@ fn combine(
     if let Some(missing) = missing(&partials, threshold) {
         bail!("{key}: {missing}");
     }
-    let item = Combine { key, signing_root: root, partials: partials.into_iter().collect() };
+    let item = Combine::new(key, root, partials.into_iter().collect());
     let complete = keys.combine(&[item]).into_iter().next().and_then(|combination| combination.signature);
     let signature = complete.with_context(|| format!("{key}: failed to combine the signatures"))?;
     Ok(SignedVoluntaryExit { message, signature })

@@ -119,7 +119,7 @@ async fn combine(
             let share = ShareIndex::new(operator.0 + 1)?;
             Some((share, *signatures.get(position)?))
         });
-        items.push(Combine { key, signing_root, partials: partials.collect() });
+        items.push(Combine::new(key, signing_root, partials.collect()));
     }
     let keys = Arc::clone(&context.keys);
     let results = tokio::task::spawn_blocking(move || keys.combine(&items)).await.ok()?;

@@ -1,6 +1,6 @@
 //! Turns external events into engine inputs: job results, validator client requests and peer events.
 
-use duty::{ClockSample, DutyKind, Input, PeerMessage, RequestId, Submission, WatermarkQueryId};
+use duty::{ClientQuery, ClockSample, DutyKind, Input, PeerMessage, RequestId, Submission, WatermarkQueryId};
 use telemetry::event_log;
 
 use super::{Components, Runtime};
@@ -75,6 +75,10 @@ impl Runtime {
         if request.is_for_duty() {
             self.parts.status.update(|state| state.client_seen_at = self.parts.clock.now());
         }
+        if matches!(request, EngineRequest::Query(ClientQuery::CommitteeSelections(_), _)) {
+            self.choose_whether_to_gather_proofs();
+        }
+
         let id = self.new_request();
         let (input, response) = match request {
             EngineRequest::Query(query, response) => (Input::Query { request: id, query }, response),
@@ -84,6 +88,16 @@ impl Runtime {
         };
         self.waiting.insert(id, response);
         self.step(input);
+    }
+
+    /// Only the built-in validator client is known to go on with its other duties while it waits for selection proofs.
+    fn choose_whether_to_gather_proofs(&mut self) {
+        let has_external_client = self.parts.chain.state.client_evidence.lock().has_sent_settings;
+        let gathers_proofs = self.parts.own_signing.is_some() && !has_external_client;
+
+        if std::mem::replace(&mut self.gathers_proofs, gathers_proofs) != gathers_proofs {
+            self.step(Input::GathersProofs(gathers_proofs));
+        }
     }
 
     fn new_request(&mut self) -> RequestId {

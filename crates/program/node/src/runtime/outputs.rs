@@ -1,6 +1,7 @@
 //! Carries out the actions that the duty engine requests, such as sending messages to peers or querying a beacon node.
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::time::Duration;
 
 use cluster::GroupKey;
@@ -100,6 +101,9 @@ impl Runtime {
             }
             Output::Consult { duty, value, request } => self.check_ledger(duty, value, request),
             Output::Permit { duty, request } => self.request_permit(duty, request),
+            Output::Verify { job, items } if self.parts.keys.are_trusted(&items) => {
+                self.spawn(|parts| ready(Input::Verified { job, good: parts.keys.verify(&items) }));
+            }
             Output::Verify { job, items } => {
                 self.compute(move |keys| Input::Verified { job, good: keys.verify(&items) });
             }

@@ -170,7 +170,7 @@ fn whatever_was_verified_last_combining_gives_the_validators_signature_and_names
         assert_eq!(keys.verify(&[last]), [true]);
         for first in [right(0), partial(0, last.signature)] {
             let partials = vec![first, right(1), right(2), right(3)];
-            let outcome = keys.combine(&[Combine { key, signing_root, partials }]).remove(0);
+            let outcome = keys.combine(&[Combine::new(key, signing_root, partials)]).remove(0);
             let culprits = if first == right(0) { vec![] } else { vec![first.0] };
             assert_eq!((outcome.signature, outcome.culprits), (Some(expected), culprits), "after {place:?}");
         }

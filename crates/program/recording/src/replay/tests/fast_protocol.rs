@@ -121,6 +121,11 @@ fn a_vote_is_recorded_with_exactly_the_values_that_came_with_it() {
 }
 
 #[test]
+fn the_choice_to_gather_proofs_keeps_its_line() {
+    is_written_as(&Input::GathersProofs(true), r#"{"gathers_proofs":true}"#, &[]);
+}
+
+#[test]
 fn a_blinded_block_and_a_query_for_the_head_keep_their_lines() {
     let (value, whole) = held_block();
     let info = FetchInfo { whole_block: Some(Arc::clone(&whole)), ..FetchInfo::default() };
