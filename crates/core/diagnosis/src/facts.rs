@@ -138,6 +138,8 @@ pub struct Facts {
     pub has_passed_gloas_tests: bool,
     /// True if any test of whether this node's setup is ready for the Gloas fork has no result yet.
     pub is_gloas_test_pending: bool,
+    /// Why the first Gloas readiness test that has not passed has no result, or none that `gloas_gaps` shows.
+    pub gloas_doubt: Option<crate::words::Advice>,
     /// The ways in which this node's setup is not ready for the Gloas fork, such as a remote signer that refuses the new message types.
     /// Also lists the requirements that could not be tested.
     pub gloas_gaps: Vec<Gap>,

@@ -16,8 +16,8 @@ mod tasks;
 
 pub use self::beacon_nodes::fork_dissent_text;
 pub use self::failures::remembered;
-pub(crate) use self::gloas::fork_readiness;
 pub use self::gloas::gap_names;
+pub(crate) use self::gloas::{fork_doubt, fork_readiness};
 pub use self::income::of_loss;
 pub(crate) use self::income::sum;
 pub use self::lido::of_lido_fees;

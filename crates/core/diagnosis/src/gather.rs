@@ -125,6 +125,7 @@ impl Facts {
             gloas_announced: crate::gloas::missed_announcement(spec),
             has_passed_gloas_tests: observed.gloas.have_all_passed(),
             is_gloas_test_pending: observed.gloas.is_any_pending(),
+            gloas_doubt: observed.gloas.doubt(),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
             lacks_builder_setting: observed.builders.is_left_out(identity.peers.len().saturating_sub(1)),
@@ -233,21 +234,23 @@ impl Moment<'_> {
         node
     }
 
-    /// Returns whether the peer signed at least one attestation in each slot, latest slot first. Covers the slots after `first`, up to two
-    /// slots before the current one.
+    /// Returns whether the peer signed at least one attestation in each slot, latest slot first. Covers the slots after `first`. A missing
+    /// signature counts only from two slots after its own.
     ///
     /// Omits slots in which no node attested. Also omits slots in which a missing signature is not the peer's fault, for example because
     /// consensus finished too late.
     fn signatures_after(&self, first: Slot, peer: PeerIndex) -> Vec<(Slot, bool)> {
         let mut signed = Vec::new();
         for (duty, steps) in self.observed.history.duties.iter().rev() {
-            let is_over = first < duty.slot && duty.slot.0 + 1 < self.slot().0;
+            let has_signed = steps.signers.contains(&peer.0);
+            let is_known = has_signed || duty.slot.0 + 1 < self.slot().0;
             if duty.kind == DutyKind::Attester
-                && is_over
+                && first < duty.slot
+                && is_known
                 && !steps.signers.is_empty()
                 && !steps.are_peers_excused
             {
-                signed.push((duty.slot, steps.signers.contains(&peer.0)));
+                signed.push((duty.slot, has_signed));
             }
         }
         signed

@@ -36,6 +36,11 @@ pub fn builders_unlisted() -> Advice {
     )
 }
 
+/// Returns the advice for a readiness test that has no result yet.
+pub(crate) fn pending_test(cause: &str) -> Advice {
+    Advice::new(cause, "wait a few minutes, or run `phalanx check` to test now")
+}
+
 /// The first epoch of Gloas. `None` if the chain has not scheduled that fork.
 pub fn first_epoch(spec: &Spec) -> Option<Epoch> {
     let gloas = spec.forks.iter().find(|scheduled| scheduled.fork == Fork::Gloas)?;

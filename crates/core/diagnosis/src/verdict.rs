@@ -5,6 +5,8 @@ mod consistency;
 #[cfg(test)]
 mod finding_tests;
 #[cfg(test)]
+mod idle_tests;
+#[cfg(test)]
 mod signing_tests;
 #[cfg(test)]
 mod tests;
@@ -36,7 +38,10 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         text: margin_text(facts, &nodes),
     };
     let is_working = facts.readiness.is_ready() && !nodes.stands_still;
-    let is_starting = own_wait(facts, &nodes).is_some() || nodes.is_connecting || nodes.able < facts.needed;
+    let is_starting = own_wait(facts, &nodes).is_some()
+        || nodes.is_connecting
+        || nodes.able < facts.needed
+        || (problems.is_empty() && is_after_outage(facts));
     let is_idle = facts.attestations.is_empty() || facts.active == 0;
     let (level, title) = match problems.first() {
         Some(worst) if worst.level == Level::Wrong => (Level::Wrong, worst.title.clone()),
@@ -83,7 +88,14 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         tasks,
         gloas,
         gloas_text,
+        gloas_help: findings::fork_doubt(facts, gloas).map(|doubt| doubt.sentences()),
     }
+}
+
+/// Whether the latest attestation was lost in an outage, so that only the next one can show that the cluster works again.
+fn is_after_outage(facts: &Facts) -> bool {
+    facts.active > 0
+        && facts.attestations.first().is_some_and(|latest| latest.is_in_outage && latest.succeeded == 0)
 }
 
 /// Returns whether the validators are earning, or `None` if this node cannot know.
@@ -160,6 +172,7 @@ fn starting_title(facts: &Facts, nodes: &Nodes) -> String {
         Some(Wait::NewShares) => "Starting: fetching new key shares from a peer".to_owned(),
         _ if nodes.is_connecting => "Starting: connecting to peers".to_owned(),
         Some(_) => "Starting: not attesting yet".to_owned(),
+        None if nodes.able >= facts.needed => "Starting: waiting for the next attestation".to_owned(),
         None => "Starting: waiting for restarted nodes".to_owned(),
     }
 }
@@ -171,6 +184,10 @@ fn idle_title(facts: &Facts) -> &'static str {
         "Awaiting activation"
     } else if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
         "Awaiting deposit"
+    } else if facts.stages.are_all(&[Stage::Withdrawn]) {
+        "Validators exited and stake withdrawn"
+    } else if facts.stages.are_all(&[Stage::Exited, Stage::Withdrawn]) {
+        "Validators exited, awaiting withdrawal"
     } else {
         "No active validators"
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::words::count;
 
+use super::Facts;
 use crate::validator_status::{NextStage, Stage, ValidatorSummary};
 
 /// The number of validators in each lifecycle stage, such as awaiting deposit, active or exited. For each stage, also holds the earliest
@@ -29,6 +30,11 @@ impl Stages {
         wanted.iter().any(|stage| self.0.contains_key(stage))
     }
 
+    /// Whether the stages are known, and no validator is in any other than these.
+    pub(crate) fn are_all(&self, wanted: &[Stage]) -> bool {
+        self.are_known() && self.0.keys().all(|stage| wanted.contains(stage))
+    }
+
     /// Returns one line of text per validator lifecycle stage, with the number of validators in it. Active validators come first. `now` is
     /// in Unix seconds.
     pub(crate) fn lines(&self, now: u64) -> Vec<String> {
@@ -52,5 +58,17 @@ impl FromIterator<(Stage, Option<NextStage>)> for Stages {
             *first = first.iter().copied().chain(next).min_by_key(|next| next.time.unwrap_or(u64::MAX));
         }
         stages
+    }
+}
+
+impl Facts {
+    /// Whether no validator is known to have duties now, so that nothing can be missed.
+    pub(crate) fn has_no_duties(&self) -> bool {
+        self.active == 0 && self.stages.are_known() && !self.is_in_sync_committee
+    }
+
+    /// Whether validators have exited, and none is left that has duties.
+    pub(crate) fn have_duties_ended(&self) -> bool {
+        self.has_no_duties() && self.stages.has([Stage::Exited, Stage::Withdrawn])
     }
 }

@@ -13,7 +13,6 @@ use crate::losses::{self, Loss, RULES};
 use crate::nodes::Nodes;
 use crate::status::{Finding, Level, NodeState, Subject};
 use crate::step::Step;
-use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
 /// Returns a problem report (`Finding`) for each past failure of a component, such as a beacon node failing to build a block. Missed block
@@ -22,8 +21,7 @@ use crate::words::{capitalized, seconds};
 ///
 /// For display, use `shown` instead. It omits past failures of any component that also has an ongoing problem.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
-    if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
-    {
+    if facts.have_duties_ended() {
         return Vec::new();
     }
 

@@ -6,7 +6,9 @@ use cluster::utc_time;
 
 use crate::attempts::Fault;
 use crate::facts::Facts;
-use crate::gloas::{Component, ForkReadiness, GapKinds, Grade, announcement_missed, builders_unlisted};
+use crate::gloas::{
+    Component, ForkReadiness, Gap, GapKinds, Grade, announcement_missed, builders_unlisted, pending_test,
+};
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 use crate::words::Advice;
@@ -69,6 +71,17 @@ pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
         }
     }
     worst
+}
+
+/// Returns the reason and the next step if a scheduled fork's `readiness` is not fully verified.
+pub(crate) fn fork_doubt(facts: &Facts, readiness: ForkReadiness) -> Option<Advice> {
+    if readiness != ForkReadiness::Untested || facts.gloas_begins.is_none() {
+        return None;
+    }
+
+    let own = facts.gloas_gaps.first().map(Gap::advice).or_else(|| facts.gloas_doubt.clone());
+    let doubt = own.or_else(|| gaps_of_peers(facts).into_iter().next());
+    Some(doubt.unwrap_or_else(|| pending_test("the node has not run its tests yet")))
 }
 
 /// Returns the cluster-wide obstacles to proposing blocks after the Gloas fork, each with a fix. Examples are nodes with different fork

@@ -48,6 +48,11 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
 
     let latest =
         facts.attestations.iter().find(|tally| tally.succeeded < tally.expected && !tally.is_unknown)?;
+    // The outage has had its own finding.
+    if latest.is_in_outage {
+        return None;
+    }
+
     let (done, due) = sum(&facts.attestations);
     let stands_in = facts.earning.epochs == 0 && due >= MANY;
     if done > 0 && !(stands_in && 100 * done < HEALTHY_PERCENT * due) {
@@ -91,6 +96,10 @@ pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 
 pub(super) fn broken_trust(facts: &Facts) -> Option<Finding> {
     let BrokenTrust { slot, builder, command } = facts.broken_trust.as_ref()?;
+    if facts.have_duties_ended() {
+        return None;
+    }
+
     let title = "The cluster still trusts a builder that failed to pay as promised";
     let step = format!(
         "Compare with the other operators' `phalanx report`. To stop trusting this builder, run `{command}`."

@@ -28,6 +28,9 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
             "The validators are missing every duty, and losing about as much as they would normally earn.",
         )
     };
+    let consequence =
+        if facts.has_no_duties() { "No validator is active, so nothing is being lost." } else { consequence };
+
     let own = own_failure(facts, nodes);
     let step = if let Some(moved) = facts.ways.moved {
         moved.help(facts.me).into()

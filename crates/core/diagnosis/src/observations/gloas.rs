@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::gloas::{Gap, Grade};
+use crate::gloas::{Gap, Grade, pending_test};
+use crate::words::Advice;
 
 /// A test of whether one part of the node's setup, such as a remote signer, is ready for the Gloas fork.
 ///
@@ -27,6 +28,24 @@ pub enum GloasTest {
     ExecutionClient,
 }
 
+impl GloasTest {
+    fn while_pending(self) -> Advice {
+        let subject = match self {
+            GloasTest::ValidatorClient => {
+                return Advice::new(
+                    "the validator client has not sent its fee recipients yet",
+                    "keep it running: most clients send them once a validator is active",
+                );
+            }
+            GloasTest::RemoteSigner(_) => "a remote signer",
+            GloasTest::BeaconNode(_) => "a beacon node",
+            GloasTest::BuilderKeys | GloasTest::BuildersRespond | GloasTest::BuilderWins => "the builders",
+            GloasTest::ExecutionClient => "the execution client",
+        };
+        pending_test(&format!("the node has not tested {subject} yet"))
+    }
+}
+
 /// The latest result of each test of whether this node is ready for the Gloas fork. A result lists the requirements (`Gap`s) that are unmet
 /// or could not be verified, so an empty list is a pass. `None` means that the test has no result yet.
 #[derive(Debug, Default)]
@@ -46,6 +65,14 @@ impl GloasResults {
     /// Whether any test of this node's readiness for the Gloas fork is still waiting for its result.
     pub(crate) fn is_any_pending(&self) -> bool {
         self.0.values().any(Option::is_none)
+    }
+
+    /// Explains the first test that has not passed.
+    pub(crate) fn doubt(&self) -> Option<Advice> {
+        self.0.iter().find_map(|(test, gaps)| match gaps {
+            Some(gaps) => gaps.first().map(Gap::advice),
+            None => Some(test.while_pending()),
+        })
     }
 
     /// Stores `gaps`, the problems that `test` has just found with this node's readiness for the Gloas fork. Returns the problems from its
@@ -80,10 +107,12 @@ mod tests {
         results.replace(GloasTest::ExecutionClient, &[]);
         results.expect(GloasTest::BeaconNode(0));
         assert!(!results.have_all_passed());
+        assert_eq!(results.doubt().expect("pending").cause, "the node has not tested a beacon node yet");
 
         results.replace(GloasTest::BeaconNode(0), &[Gap::BeaconNodeRefusesTest("a".to_owned())]);
+        assert!(results.doubt().expect("inconclusive").cause.contains("rejected an empty test list"));
         assert!(!results.have_all_passed() && results.gaps(|_| false).is_empty());
         results.replace(GloasTest::BeaconNode(0), &[]);
-        assert!(results.have_all_passed());
+        assert!(results.have_all_passed() && results.doubt().is_none());
     }
 }

@@ -50,6 +50,14 @@ pub(super) fn summary(probes: &Probes, member: Option<&Member>) -> Finding {
     let has_date = missed.is_some() || begins(spec).is_some();
     let level = if has_date && readiness != ForkReadiness::Ready { Level::Poor } else { Level::Good };
     let line = fork_line(begins(spec), missed, probes.now, readiness);
+
+    // The other tests have findings of their own.
+    let node = member.and_then(|member| member.running_node.as_ref());
+    let help = node.and_then(|node| node.status.verdict.gloas_help.as_ref());
+    let line = match help {
+        Some(help) if readiness == ForkReadiness::Untested => format!("{line}. {help}"),
+        _ => line,
+    };
     Finding::probed(SUMMARY, level, format!("Gloas: {line}")).in_brief(line)
 }
 

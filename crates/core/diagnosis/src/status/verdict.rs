@@ -42,6 +42,9 @@ pub struct Verdict {
     pub gloas: crate::gloas::ForkReadiness,
     /// The Gloas fork's date and readiness, formatted for display.
     pub gloas_text: String,
+    /// Why the readiness for a scheduled Gloas fork is not fully verified, and what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gloas_help: Option<String>,
     /// What the node is waiting for during startup, or `None` if it is not waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,

@@ -339,3 +339,22 @@ fn a_cluster_that_waits_for_a_starting_node_is_not_said_to_survive_another_failu
     let offline = verdict.problems.iter().find(|finding| finding.key == Subject::Peer(3)).expect("a finding");
     assert!(offline.consequence.starts_with("The cluster cannot sign until"), "{offline:?}");
 }
+
+#[test]
+fn a_readiness_that_is_not_verified_has_a_reason_and_a_next_step() {
+    let help = |plant: Plant| {
+        let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
+        plant(&mut facts);
+        diagnose(&facts).gloas_help
+    };
+
+    assert_eq!([help(|_| ()), help(|facts| facts.gloas_begins = None)], [None, None]);
+    assert_eq!(
+        help(|facts| facts.has_passed_gloas_tests = false).as_deref(),
+        Some("The node has not run its tests yet. Wait a few minutes, or run `phalanx check` to test now.")
+    );
+    assert_eq!(
+        help(|facts| facts.gloas_gaps = vec![Gap::ClientSilent]),
+        Some(Gap::ClientSilent.advice().sentences())
+    );
+}
