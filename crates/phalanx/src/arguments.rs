@@ -63,9 +63,11 @@ pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysExport, KeysPlace, 
 pub(crate) use notify::{Notify, NotifyTest};
 pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal, RehearsalPace};
 pub(crate) use relay::Relay;
-pub(crate) use report::{Report, ReportTable};
+pub(crate) use report::{Period, Report, ReportTable};
 pub(crate) use secret::{Secret, without_secrets};
-pub(crate) use shared::{BeaconNodes, NewKeystores, NodeFiles, P2P_PORT, RunningNode, Signing, ValidatorApi};
+pub(crate) use shared::{
+    BeaconNodes, JsonFlag, NewKeystores, NodeFiles, P2P_PORT, RunningNode, Signing, ValidatorApi,
+};
 pub(crate) use slashing::{
     Slashing, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
 };
@@ -566,15 +568,18 @@ pub(crate) struct Enr {
 
 /// Flags of `phalanx replay`.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("part").multiple(true), mut_arg("json", |flag| flag.requires("part")))]
 pub(crate) struct Replay {
     /// A recording, or a directory of recordings [default: the node's `record` directory, next to the slashing protection database]
     pub(crate) path: Option<PathBuf>,
     /// Show only this duty, for example 1234/attester
-    #[arg(long, value_name = "SLOT/KIND")]
+    #[arg(long, value_name = "SLOT/KIND", group = "part")]
     pub(crate) duty: Option<String>,
     /// Show only missed duties, with the step that failed, the missing peers, and what to do
-    #[arg(long)]
+    #[arg(long, group = "part")]
     pub(crate) missed: bool,
+    #[command(flatten)]
+    json: JsonFlag,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

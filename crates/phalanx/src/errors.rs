@@ -5,6 +5,7 @@ use std::io;
 
 use error_help::{Explain, Explanation};
 
+use crate::json::{self, FailureKind};
 use crate::terminal::one_line;
 
 /// An error caused by an invalid flag or setting. The program exits with code 2.
@@ -99,7 +100,9 @@ pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> Str
 
 /// Prints an error to stderr, for commands that continue afterwards or choose their own exit code.
 pub(crate) fn print(error: &anyhow::Error) {
-    eprintln!("{}", lines(&explain(error)));
+    let explanation = explain(error);
+    json::set_error(FailureKind::Failed, &explanation);
+    eprintln!("{}", lines(&explanation));
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ mod command;
 mod environment;
 mod errors;
 mod fleet;
+mod json;
 mod ownership;
 mod passphrase;
 mod screen;
@@ -49,8 +50,9 @@ use std::process::ExitCode;
 
 use arguments::{Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing};
 use clap::error::ErrorKind;
-use error_help::Explanation;
+use error_help::{About, Explanation};
 use errors::WrongUsage;
+use json::FailureKind;
 use settings::Settings;
 use telemetry::logging::{self, Format};
 
@@ -77,6 +79,18 @@ fn main() -> ExitCode {
     {
         return node::write_history_rows(path.as_ref()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
+    if let [_, first, path] = &std::env::args_os().collect::<Vec<_>>()[..]
+        && first == command::report::transfer::EXPORT_TO_PARENT
+    {
+        return command::report::transfer::export_to_parent(path.as_ref());
+    }
+
+    json::begin(std::env::args_os());
+    let code = run_and_explain();
+    json::finish().inspect_err(errors::print).map_or(ExitCode::FAILURE, |()| code)
+}
+
+fn run_and_explain() -> ExitCode {
     let mut settings = Settings::new();
     let ended = run(&mut settings);
     // These have said it already.
@@ -112,7 +126,14 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
         || error.downcast_ref().is_some_and(node::Error::is_final)
         || explanation.file().is_some_and(|file| settings.is_mistyped_path(file));
 
-    end_in_words(&settings.with_help(explanation));
+    let kind = match *explanation.about {
+        _ if is_final => FailureKind::Usage,
+        About::MissingStatus => FailureKind::NodeUnreachable,
+        _ => FailureKind::Failed,
+    };
+    let explanation = settings.with_help(explanation);
+    json::set_error(kind, &explanation);
+    end_in_words(&explanation);
     if is_final { ExitCode::from(NEEDS_OPERATOR) } else { ExitCode::FAILURE }
 }
 
@@ -123,6 +144,7 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
 fn end_with_usage(usage: &clap::Error, settings: &Settings) -> ExitCode {
     let mut error = Explanation::new(settings::in_short(usage));
     error.help_lines.extend(settings.help_for_missing_beacon_node(usage));
+    json::set_error(FailureKind::Usage, &error);
 
     if let Some(no_node) = settings.missing_node_to_set_up(usage) {
         end_in_words(&no_node);
@@ -220,7 +242,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         Command::FeeRecipient(fee_recipient) => match fee_recipient {
             FeeRecipient::Sign(sign) => command::fee_recipient::sign(&sign),
             FeeRecipient::Apply(apply) => command::fee_recipient::apply(&apply),
-            FeeRecipient::List(list) => command::fee_recipient::list(&list),
+            FeeRecipient::List(list) => command::fee_recipient::list(&list.node),
         },
         Command::Combine(combine) => command::combine::run(&combine),
         Command::Report(report) => command::report::run(&report),

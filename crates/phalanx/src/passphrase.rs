@@ -176,15 +176,15 @@ pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     );
     let text = passphrase.expose().trim_matches(char::is_control);
     if passphrase.length() < ADVISED_LENGTH {
-        eprintln!(
-            "warning: the passphrase{place} is shorter than {ADVISED_LENGTH} characters and could be guessed"
-        );
+        crate::terminal::warning(&format!(
+            "the passphrase{place} is shorter than {ADVISED_LENGTH} characters and could be guessed"
+        ));
     }
     if text.trim() != text || text.contains('\n') {
-        eprintln!(
-            "warning: the passphrase{place} spans several lines, or starts or ends with a space. Everything except line endings counts \
+        crate::terminal::warning(&format!(
+            "the passphrase{place} spans several lines, or starts or ends with a space. Everything except line endings counts \
              as part of it"
-        );
+        ));
     }
     Ok(passphrase)
 }

@@ -288,9 +288,7 @@ impl Settings {
     }
 
     pub(crate) fn print_warnings(&mut self) {
-        self.warnings
-            .drain(..)
-            .for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(&warning)));
+        self.warnings.drain(..).for_each(|warning| crate::terminal::warning(&warning));
     }
 
     /// Applies the settings from one source, except those that a higher-priority source has already set.

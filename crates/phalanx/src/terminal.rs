@@ -13,14 +13,23 @@ use qrcode::{EcLevel, QrCode};
 /// How long a command waits before it prints a "Still waiting" message.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Writes a line to stdout. A closed pipe (`| head`) is not an error.
+/// Writes a line to stdout, or with `--json` to stderr. A closed pipe (`| head`) is not an error.
 pub(crate) fn say(text: &str) -> anyhow::Result<()> {
     say_if_read(text).map(drop)
 }
 
 /// Writes each warning to stderr on its own line.
 pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
-    warnings.into_iter().for_each(|warning| eprintln!("WARNING: {}", one_line(&warning)));
+    for warning in warnings {
+        crate::json::add_warning(&warning);
+        eprintln!("WARNING: {}", one_line(&warning));
+    }
+}
+
+/// Writes a warning to stderr, with a quieter label than [`warn`].
+pub(crate) fn warning(text: &str) {
+    crate::json::add_warning(text);
+    eprintln!("warning: {}", one_line(text));
 }
 
 /// Awaits `work`, and prints that it is still waiting for `whom` if that takes unexpectedly long.
@@ -40,7 +49,8 @@ pub(crate) async fn waiting_for_chain<T>(work: impl Future<Output = T>) -> T {
 
 /// Writes a line to stdout like [`say`], and returns false if the pipe is closed.
 pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
-    let mut output = io::stdout().lock();
+    let mut output: Box<dyn Write> =
+        if crate::json::is_wanted() { Box::new(io::stderr().lock()) } else { Box::new(io::stdout().lock()) };
     match writeln!(output, "{text}").and_then(|()| output.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(error).context("cannot write to standard output")

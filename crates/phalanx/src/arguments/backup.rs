@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::values::PathToWrite;
-use super::{NodeFiles, Signing, ValidatorApi};
+use super::{JsonFlag, NodeFiles, Signing, ValidatorApi};
 
 /// Flags of `phalanx backup`.
 #[derive(Debug, Args)]
@@ -21,6 +21,8 @@ pub(crate) struct Backup {
     /// Prevent earlier backups from decrypting key shares from future cluster changes
     #[arg(long)]
     pub(crate) only_this: bool,
+    #[command(flatten)]
+    json: JsonFlag,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]
@@ -51,4 +53,6 @@ pub(crate) struct Restore {
     /// Data directory to restore into. Must be new or empty
     #[arg(long, env = "PHALANX_DATA_DIR", value_name = "DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
+    #[command(flatten)]
+    json: JsonFlag,
 }

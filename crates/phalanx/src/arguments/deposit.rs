@@ -31,6 +31,8 @@ pub(crate) struct DepositCheck {
     #[arg(long)]
     pub(crate) without_backups: bool,
     #[command(flatten)]
+    json: super::JsonFlag,
+    #[command(flatten)]
     pub(crate) running: super::shared::RunningNode,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,

@@ -21,7 +21,7 @@ pub(crate) enum FeeRecipient {
     /// Phalanx nodes.
     Apply(FeeRecipientApply),
     /// List the validators with their fee recipients and gas limits
-    List(NodeFiles),
+    List(FeeRecipientList),
 }
 
 /// Flags of `phalanx fee-recipient sign`.
@@ -62,6 +62,15 @@ pub(crate) struct FeeRecipientApply {
     /// Signed files from the operators
     #[arg(required = true)]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+}
+
+/// Flags of `phalanx fee-recipient list`.
+#[derive(Debug, Args)]
+pub(crate) struct FeeRecipientList {
+    #[command(flatten)]
+    json: super::JsonFlag,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

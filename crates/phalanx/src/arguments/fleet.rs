@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use earnings::Date;
 use eth::Address;
 
 use super::values::{Gas, Operator, PathToWrite, address, item};
@@ -65,12 +64,11 @@ pub(crate) enum Fleet {
     },
     /// Show each cluster's earnings
     Report {
-        /// Start date (UTC), for example 2026-11-01 [default: 29 days before the end date]
-        #[arg(long, value_name = "DATE")]
-        from: Option<Date>,
-        /// End date, inclusive [default: today]
-        #[arg(long, value_name = "DATE")]
-        to: Option<Date>,
+        #[command(flatten)]
+        period: super::Period,
+        /// Print one table as CSV, with the cluster's name in the first column
+        #[arg(long, value_name = "TABLE", conflicts_with = "json", num_args = 0..=1, default_missing_value = "days")]
+        csv: Option<super::ReportTable>,
         #[command(flatten)]
         fleet: FleetFlags,
     },

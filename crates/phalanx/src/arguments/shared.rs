@@ -251,3 +251,11 @@ impl ValidatorApi {
         format!("{}://{address}", if self.tls().is_some() { "https" } else { "http" }).parse().ok()
     }
 }
+
+/// The flag of a command whose result is the same with or without it. The module `json` does the rest.
+#[derive(Debug, Args)]
+pub(crate) struct JsonFlag {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}

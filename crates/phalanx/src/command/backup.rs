@@ -12,17 +12,43 @@ use cluster::{OperatorName, utc_time};
 use custody::Passphrase;
 use error_help::Explanation;
 use indicatif::ProgressBar;
+use serde::Serialize;
 use setup::backup::{self, Collected, Sealed, Sources};
 use store::recovery::{self, RecoveryKeys};
 use store::{backups, directory, names};
 
+use super::report::transfer::{self, Carried};
 use crate::arguments::values::PathToWrite;
 use crate::arguments::{Backup, Restore};
 use crate::environment::runtime;
 use crate::settings::{Origin, Settings, moved};
-use crate::{passphrase, terminal};
+use crate::{json, passphrase, terminal};
 
 const PASSWORD_FLAG: &str = "--password-file";
+
+/// The result of `backup --json`.
+#[derive(Serialize)]
+struct BackedUp {
+    file: String,
+    operator: usize,
+    validators: usize,
+    validators_without_key_shares: usize,
+    /// Whether all key shares were decrypted, without which the peers do not count the backup.
+    are_key_shares_verified: bool,
+    lacks_keystore_passphrase: bool,
+    earnings: Carried,
+}
+
+/// The result of `restore --json`.
+#[derive(Serialize)]
+struct Restored {
+    data_dir: String,
+    operator: usize,
+    validators: usize,
+    validators_without_key_shares: usize,
+    made_at: u64,
+    earnings: Carried,
+}
 
 /// Writes the backup of a node.
 pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<ExitCode> {
@@ -88,6 +114,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     let mut recovery_keys =
         if arguments.only_this { RecoveryKeys::default() } else { recovery::read_keys(&sources.data) };
     collected.backup.add_recovery_key(&mut recovery_keys);
+    let earnings = transfer::back_up(&sources.data.path(names::EARNINGS), &mut collected.backup);
     let sealed = backup::seal(&collected.backup, &passphrase, backup::WORK_FACTOR)?;
     write_new(&path, &sealed)?;
     let read_back = || {
@@ -106,17 +133,29 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
 
     let has_recovery_key = recovery::write_keys(&sources.data, &recovery_keys)
         .inspect_err(|error| {
-            eprintln!("warning: this backup will not be able to restore the node after a resharing: {error}")
+            terminal::warning(&format!(
+                "this backup will not be able to restore the node after a resharing: {error}"
+            ))
         })
         .is_ok();
     if let Err(error) =
         backups::note_backup(&sources.data, collected.backup.manifest.lock_hash, &collected.with_shares)
     {
-        eprintln!(
-            "warning: failed to record the backup, so the node will keep reminding you to make one: {error}"
-        );
+        terminal::warning(&format!(
+            "failed to record the backup, so the node will keep reminding you to make one: {error}"
+        ));
     }
     warn_of_gaps(&collected, has_remote_signer);
+    json::set_result(BackedUp {
+        file: path.to_string_lossy().into_owned(),
+        operator: collected.operator,
+        validators: collected.validators,
+        validators_without_key_shares: collected.without_keystore,
+        are_key_shares_verified: !collected.with_shares.is_empty(),
+        lacks_keystore_passphrase: collected.lacks_passphrase,
+        earnings,
+    });
+
     let lifetime = if collected.backup.has_next_lock() {
         "It includes the new key shares, so it stays valid after the key rotation"
     } else if has_recovery_key {
@@ -164,21 +203,21 @@ fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
             "Back them up separately, because a restored node needs them"
         };
         let validators = count(collected.without_keystore, "validator");
-        eprintln!("warning: the backup does not include the key shares for {validators}. {place}");
+        terminal::warning(&format!("the backup does not include the key shares for {validators}. {place}"));
     }
     for error in &collected.unusable {
-        eprintln!("warning: fix this problem, then make a new backup: {}", terminal::one_line(error));
+        terminal::warning(&format!("fix this problem, then make a new backup: {}", error));
     }
     if collected.lacks_passphrase {
-        eprintln!(
-            "warning: the backup does not include the keystore passphrase. Store it safely too, because a restored node needs it"
+        terminal::warning(
+            "the backup does not include the keystore passphrase. Store it safely too, because a restored node needs it",
         );
     }
     if collected.without_keystore == 0 && collected.with_shares.is_empty() {
-        eprintln!(
-            "warning: the keystores could not be verified because the keystore passphrase is missing or wrong, so your peers will not \
+        terminal::warning(&format!(
+            "the keystores could not be verified because the keystore passphrase is missing or wrong, so your peers will not \
              count this backup. Make a new one with the correct --validator-keys-password-file, or omit {PASSWORD_FLAG} to be prompted"
-        );
+        ));
     }
     warn_of_expiry(&collected.backup);
 }
@@ -187,17 +226,17 @@ fn warn_of_expiry(backup: &backup::Backup) {
     if let Some(promise) = backup.manifest.handover
         && !backup.has_next_lock()
     {
-        eprintln!(
-            "warning: the cluster has reshared its keys or removed validators, and the key shares in this backup expire after epoch {}. \
+        terminal::warning(&format!(
+            "the cluster has reshared its keys or removed validators, and the key shares in this backup expire after epoch {}. \
              From then on you need a backup of the new key shares",
             promise.last_epoch
-        );
+        ));
     }
 }
 
 /// Restores a node's data directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
-    let Restore { file, password_file, parcel: bundle, parcel_lock_file: bundle_lock_file, data_dir } =
+    let Restore { file, password_file, parcel: bundle, parcel_lock_file: bundle_lock_file, data_dir, .. } =
         arguments;
     let cannot_restore = || format!("failed to restore from {}", file.display());
     let sealed = Sealed::read(file).with_context(cannot_restore)?;
@@ -224,9 +263,9 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
             let text = passphrase.expose().trim_matches(char::is_control);
             let opened = sealed.open(&passphrase);
             if matches!(opened, Err(backup::Error::WrongPassphrase)) && text.trim() != text {
-                eprintln!(
-                    "warning: the passphrase in {PASSWORD_FLAG} starts or ends with a space, which counts as part of the passphrase"
-                );
+                terminal::warning(&format!(
+                    "the passphrase in {PASSWORD_FLAG} starts or ends with a space, which counts as part of the passphrase"
+                ));
             }
             opened
         }
@@ -243,6 +282,16 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     let mut warnings = moved::adapt(&mut backup);
     let meant_for = owner(data_dir);
     let restored = backup::restore(&backup, data_dir).with_context(cannot_restore)?;
+    let earnings = transfer::restore(&backup, &data_dir.join(names::EARNINGS));
+    json::set_result(Restored {
+        data_dir: data_dir.to_string_lossy().into_owned(),
+        operator: restored.operator,
+        validators: restored.validators,
+        validators_without_key_shares: restored.validators.saturating_sub(backup.keystores()),
+        made_at: backup.manifest.made_at,
+        earnings,
+    });
+
     // Root does not give key shares away unasked, least of all through a directory that another user can change meanwhile.
     if let (Some(user @ 1..), Some(0)) = (meant_for, owner(&data_dir.join(store::names::LOCK))) {
         warnings.push(format!(
@@ -252,12 +301,12 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         ));
     }
 
-    warnings.iter().for_each(|warning| eprintln!("warning: {}", terminal::one_line(warning)));
+    warnings.iter().for_each(|warning| terminal::warning(warning));
     if backup.keystores() < restored.validators {
         let validators = count(restored.validators - backup.keystores(), "validator");
-        eprintln!(
-            "warning: the backup contains no key shares for {validators}, so you need a remote signer or validator client to sign"
-        );
+        terminal::warning(&format!(
+            "the backup contains no key shares for {validators}, so you need a remote signer or validator client to sign"
+        ));
     }
     match &next {
         Some(next) => terminal::say(&format!(

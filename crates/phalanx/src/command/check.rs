@@ -54,11 +54,11 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         findings
     };
 
-    terminal::say(&if arguments.json {
-        json(&findings)?
+    if arguments.json {
+        crate::json::set_verbatim(json(&findings, &crate::json::warnings())?);
     } else {
-        screen::screen(&findings, arguments.verbose)
-    })?;
+        terminal::say(&screen::screen(&findings, arguments.verbose))?;
+    }
     let is_wrong = findings.iter().any(|finding| finding.level == Level::Wrong);
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
@@ -103,7 +103,8 @@ fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Conf
     }
 }
 
-fn json(findings: &[Finding]) -> serde_json::Result<String> {
+/// The output is a list, so the command's `warnings`, such as that of a misspelt setting, become entries too.
+fn json(findings: &[Finding], warnings: &[String]) -> serde_json::Result<String> {
     #[derive(Serialize)]
     struct Entry<'a> {
         subject: &'a str,
@@ -112,7 +113,8 @@ fn json(findings: &[Finding]) -> serde_json::Result<String> {
     }
 
     let entries = findings.iter().map(|it| Entry { subject: &it.title, verdict: it.level, text: &it.help });
-    serde_json::to_string_pretty(&entries.collect::<Vec<_>>())
+    let warnings = warnings.iter().map(|text| Entry { subject: "settings", verdict: Level::Poor, text });
+    serde_json::to_string_pretty(&warnings.chain(entries).collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -123,7 +125,7 @@ mod tests {
     fn json_has_a_subject_a_verdict_and_a_text() {
         let (title, help) = ("clock".to_owned(), "seen".to_owned());
         assert_eq!(
-            json(&[Finding { title, level: Level::Wrong, help, ..Finding::default() }]).expect("JSON"),
+            json(&[Finding { title, level: Level::Wrong, help, ..Finding::default() }], &[]).expect("JSON"),
             "[\n  {\n    \"subject\": \"clock\",\n    \"verdict\": \"wrong\",\n    \"text\": \"seen\"\n  }\n]"
         );
     }

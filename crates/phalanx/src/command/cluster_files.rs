@@ -26,7 +26,7 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
     let file = runtime()?
         .block_on(cluster_files::load_cluster_file(&source(arguments.source.as_ref(), &arguments.node)))?;
     if arguments.json {
-        terminal::say(&String::from_utf8_lossy(&file.to_json()))?;
+        crate::json::set_verbatim(String::from_utf8_lossy(&file.to_json()).into_owned());
     } else {
         terminal::say(&text(&file))?;
         if matches!(file, ClusterFile::Lock(_))

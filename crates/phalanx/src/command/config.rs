@@ -29,8 +29,8 @@ const NAMED_KEYSTORES: usize = 5;
 
 /// The output of `--json`. Secrets are redacted.
 #[derive(Serialize)]
-struct Resolved<'a> {
-    settings: BTreeMap<&'a str, ResolvedSetting>,
+struct Resolved {
+    settings: BTreeMap<String, ResolvedSetting>,
 }
 
 #[derive(Serialize)]
@@ -49,11 +49,11 @@ pub(crate) fn check(
     for setting in settings.taken.iter().filter(|setting| setting.name != "config-file") {
         let values = shown(&setting.name.replace('-', "_"), &settings.matches).unwrap_or_default();
         let source = (setting.origin != Origin::Default).then(|| setting.origin.to_string());
-        resolved.insert(setting.name.as_str(), ResolvedSetting { values, source });
+        resolved.insert(setting.name.clone(), ResolvedSetting { values, source });
     }
 
     if json {
-        terminal::say(&serde_json::to_string_pretty(&Resolved { settings: resolved })?)?;
+        crate::json::set_result(Resolved { settings: resolved });
     } else {
         let lines = resolved.iter().filter_map(|(name, ResolvedSetting { values, source })| {
             Some(terminal::one_line(&format!("--{name} {}    from {}", values.join(","), source.as_ref()?)))
@@ -107,7 +107,7 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
         spinner.finish_and_clear();
         let dropped = dropped?;
         for damage in store::damage::find_damaged_files(&config.data, &config.overrides_file) {
-            eprintln!("warning: {}", terminal::one_line(&damage));
+            terminal::warning(&damage);
         }
         Ok(dropped)
     })
@@ -127,7 +127,7 @@ fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Res
         let why =
             format!("the node would start, but could not use all of its keystores: {}", reasons.join("; "));
         ensure!(has_remote_signer, why);
-        eprintln!("warning: {why}");
+        terminal::warning(&why);
     }
     Ok(())
 }

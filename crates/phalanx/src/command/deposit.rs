@@ -5,6 +5,7 @@ pub(super) mod advice;
 mod check;
 mod combine;
 mod lido;
+mod result;
 mod sign;
 
 use eth::{DepositData, Version};

@@ -3,7 +3,6 @@
 mod demo;
 
 use std::fmt::Display;
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -32,7 +31,7 @@ pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
         options.check()?;
         let pace = Pace::measure(options.nodes, options.validators, options.pace_factor, options.slot_ms);
         options.slot_ms = pace.slot_ms;
-        print_progress(&pace, is_json);
+        print_progress(&pace);
     }
 
     let dead = options.most_dead();
@@ -40,12 +39,16 @@ pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
     let report = runtime.block_on(async {
         let shutdown = CancellationToken::new();
         tokio::spawn(StopSignals::listen()?.cancel(shutdown.clone()));
-        devnet::run::run(options, shutdown, |progress| print_progress(&progress, is_json))
+        devnet::run::run(options, shutdown, |progress| print_progress(&progress))
             .await
             .map_err(anyhow::Error::from)
     })?;
 
-    terminal::say(&if is_json { format!("{:#}", report.to_json()) } else { format!("\n{report}") })?;
+    if is_json {
+        crate::json::set_result(report.to_json());
+    } else {
+        terminal::say(&format!("\n{report}"))?;
+    }
     if is_demo && !report.interrupted {
         terminal::say(&demo::closing_words(&report, dead))?;
     }
@@ -53,12 +56,8 @@ pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints a progress line. A closed terminal does not stop the run, because its exit code still matters.
-fn print_progress(progress: &impl Display, is_json: bool) {
-    if is_json {
-        drop(writeln!(std::io::stderr(), "{progress}"))
-    } else {
-        drop(terminal::say(&progress.to_string()))
-    }
+fn print_progress(progress: &impl Display) {
+    drop(terminal::say(&progress.to_string()));
 }
 
 fn code(report: &Report) -> ExitCode {

@@ -19,7 +19,7 @@ use store::cluster_files;
 use crate::arguments::NodeFiles;
 use crate::command::lido::Payouts;
 use crate::command::partials;
-use crate::terminal;
+use crate::{json, terminal};
 use holding::Holding;
 
 pub(super) use after_edit::report_after_edit;
@@ -33,10 +33,17 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = node.lock()?;
     let holding = Holding::read(&lock, &cluster_files::key_table(&lock, &node.lock_file)?, node.overrides())?;
     holding.warn();
-    for (key, registration) in &holding.registrations {
-        let ValidatorRegistration { fee_recipient, gas_limit, .. } = registration;
-        terminal::say(&format!("{key} {fee_recipient} gas limit {gas_limit}"))?;
+
+    let mut listed = Vec::new();
+    for (key, ValidatorRegistration { fee_recipient, gas_limit, .. }) in &holding.registrations {
+        if json::is_wanted() {
+            listed.push(serde_json::json!({ "public_key": key, "fee_recipient": fee_recipient, "gas_limit": gas_limit }));
+        } else {
+            terminal::say(&format!("{key} {fee_recipient} gas limit {gas_limit}"))?;
+        }
     }
+    json::set_result(serde_json::json!({ "validators": listed }));
+
     terminal::warn(Payouts::new(&lock, &holding.registrations).warnings());
     Ok(ExitCode::SUCCESS)
 }

@@ -35,7 +35,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         Arguments::Restore { directory, password_file, fleet } => {
             backups::restore(fleet, directory, password_file.as_deref())
         }
-        Arguments::Report { from, to, fleet } => fronts::report(fleet, *from, *to),
+        Arguments::Report { period, csv: None, fleet } => fronts::report(fleet, period),
+        Arguments::Report { period, csv: Some(table), fleet } => {
+            fronts::report_csv(&fleet.choice, period, *table)
+        }
         Arguments::Suggest(suggest) => changes::suggest(suggest),
         Arguments::Approve { ids, number, consent } => {
             changes::approve(ids, number.as_deref(), (&consent.choice, consent.yes))

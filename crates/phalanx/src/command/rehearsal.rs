@@ -48,11 +48,11 @@ pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
         Rehearsal::Send { file, chain } => runtime()?.block_on(send(&file, chain.address)),
         Rehearsal::Verdict { json, chain } => {
             let verdict = runtime()?.block_on(devnet::rehearsal::verdict(chain.address))?;
-            terminal::say(&if json {
-                serde_json::to_string_pretty(&verdict)?
+            if json {
+                crate::json::set_result(verdict.clone());
             } else {
-                text::whole(&verdict)
-            })?;
+                terminal::say(&text::whole(&verdict))?;
+            }
             Ok(if verdict.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
     }

@@ -1,7 +1,9 @@
 //! `phalanx replay`: shows what a node recorded, and why duties were missed.
 
 mod causes;
+mod coverage;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -12,13 +14,13 @@ use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, EngineEvent, Output, PeerMe
 use eth::Slot;
 use qbft::{PeerIndex, Round};
 use recording::replay::{ReplayError, Step, files, replay, shown_message};
+use recording::retention;
+use serde::Serialize;
 
-use self::causes::Causes;
+use self::causes::{Cause, Causes};
+use self::coverage::{Coverage, MissedBlock, Search};
 use crate::arguments::Replay;
-use crate::terminal;
-
-/// The maximum number of missed block proposals that `phalanx replay` prints. `phalanx report --json` lists all of them.
-const SHOWN_BLOCKS: usize = 10;
+use crate::{json, terminal};
 
 /// Selects which parts of a node's recorded duty trace `phalanx replay` shows.
 struct Filter {
@@ -26,50 +28,73 @@ struct Filter {
     missed: bool,
 }
 
+/// The result of `phalanx replay --json`.
+#[derive(Serialize)]
+struct Replayed {
+    steps: u64,
+    unrecorded_inputs: u64,
+    causes: Vec<Cause>,
+    missed_blocks: Vec<MissedBlock>,
+    /// Whether the recordings have the slot of `--duty`.
+    coverage: Option<Coverage>,
+    /// The steps of `--duty`.
+    timeline: Vec<ShownStep>,
+}
+
+/// An input of the duty engine, and what the node did in response.
+#[derive(Serialize)]
+struct ShownStep {
+    slot: u64,
+    /// The time since the start of `slot`.
+    ms: i64,
+    input: String,
+    actions: Vec<String>,
+}
+
 /// Runs `phalanx replay`: replays the duty traces that a node has recorded, and prints what happened at each step of a duty, or why duties
 /// were missed.
 pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     let filter = Filter { duty: arguments.duty.as_deref().map(duty).transpose()?, missed: arguments.missed };
+    let is_overview = filter.missed && filter.duty.is_none();
     let path = arguments.path.clone().unwrap_or_else(|| arguments.node.data().path(store::names::RECORD));
     let history = arguments.node.data().path(store::names::EARNINGS);
-    let reads_history =
-        filter.missed && filter.duty.is_none() && arguments.path.is_none() && history.exists();
+    let reads_history = is_overview && arguments.path.is_none() && history.exists();
     let files = if reads_history && !path.exists() { Vec::new() } else { files(&path)? };
+    let downtimes = retention::downtimes(&path);
+    confine(&files, reads_history.then_some(&history))?;
 
-    // An intruder in the node may have written these files. SQLite writes to the history when it undoes an interrupted change.
-    let whole: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
-    let writable = if reads_history { earnings::files(&history) } else { Vec::new() };
-    sandbox::confine_if_supported(|path| {
-        if writable.iter().any(|file| file == path) {
-            return Some(sandbox::Right::Write);
-        }
-        if whole.iter().any(|file| file == path) { Some(sandbox::Right::Read) } else { None }
-    })?;
-
-    let lost_blocks = if reads_history { lost_blocks(&history) } else { Vec::new() };
-    if files.is_empty() && lost_blocks.is_empty() {
+    let missed_blocks = if reads_history { MissedBlock::latest(&history, &downtimes) } else { Vec::new() };
+    if files.is_empty() && missed_blocks.is_empty() {
         let cause = format!(
             "no recordings found in {}; the node writes them unless --record-minutes is 0",
             path.display()
         );
         bail!(error_help::Explanation::new(cause).about_file(&path));
     }
+
     let mut others = files.len().saturating_sub(1);
-    let mut steps = 0_u64;
-    let mut causes = Causes::default();
+    let (mut steps, mut timeline) = (0_u64, Vec::new());
+    let mut causes = Causes::new(filter.duty);
+    let mut search = filter.duty.map(|duty| Search::new(duty.slot));
     for file in files {
         let mut result = Ok(());
+        let start = retention::start_of(&file);
         let replayed = replay(&file, |step| {
             steps += 1;
-            if filter.missed && filter.duty.is_none() {
-                causes.note(step);
-            } else if result.is_ok() {
-                result = show(step, &filter);
+            causes.note(step);
+            search.iter_mut().for_each(|search| search.note(start, step));
+            if is_overview || result.is_err() {
+                return;
+            }
+            match json::is_wanted() {
+                true => timeline.extend(ShownStep::of(step, &filter)),
+                false => result = show(step, &filter),
             }
         });
         match replayed {
             // A node that lost its power may leave a file that was only just begun.
             Err(error @ ReplayError::Line { line: 1, .. }) if others > 0 => {
+                json::add_warning(&error.to_string());
                 eprintln!("skipped: {error}");
                 others -= 1;
             }
@@ -77,28 +102,42 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         }
         result?;
     }
-    causes.lines().iter().chain(&lost_blocks).try_for_each(|line| terminal::say(line))?;
+
+    // Only the node's own directory shows whether it has recorded anything since.
+    let now = arguments.path.is_none().then(store::clock::unix_now);
+    let coverage = search.map(|search| search.coverage(&downtimes, now));
+    if is_overview {
+        let blocks = missed_blocks.iter().map(MissedBlock::text);
+        causes.lines().into_iter().chain(blocks).try_for_each(|line| terminal::say(&line))?;
+    }
+    if let Some(text) = coverage.and_then(Coverage::text) {
+        terminal::say(text)?;
+    }
     eprintln!("Replayed {steps} steps");
+
+    let unrecorded_inputs = causes.unrecorded;
+    json::set_result(Replayed {
+        steps,
+        unrecorded_inputs,
+        causes: causes.list(),
+        missed_blocks,
+        coverage,
+        timeline,
+    });
     Ok(ExitCode::SUCCESS)
 }
 
-/// Describes the most recently missed blocks, each with the timeline of the steps that the node took to propose it.
-///
-/// The timelines come from the earnings database at `history`, which keeps them for a year. The recordings that `phalanx replay` otherwise
-/// reads only cover hours.
-fn lost_blocks(history: &std::path::Path) -> Vec<String> {
-    let read = earnings::Reader::open(history, store::clock::unix_now())
-        .and_then(|reader| reader.steps_of_lost_blocks());
-    let blocks = read.unwrap_or_else(|error| {
-        eprintln!("skipped {}: {error}", history.display());
-        Vec::new()
-    });
-    blocks
-        .iter()
-        .take(SHOWN_BLOCKS)
-        .rev()
-        .map(|steps| format!("Missed the block at slot {}.\n  {}", steps.slot, steps.text()))
-        .collect()
+/// An intruder in the node may have written these files. SQLite writes to the history when it undoes an interrupted change.
+fn confine(recordings: &[std::path::PathBuf], history: Option<&Path>) -> anyhow::Result<()> {
+    let readable: Vec<_> = recordings.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
+    let writable = history.map(earnings::files).unwrap_or_default();
+    sandbox::confine_if_supported(|path| {
+        if writable.iter().any(|file| file == path) {
+            return Some(sandbox::Right::Write);
+        }
+        if readable.iter().any(|file| file == path) { Some(sandbox::Right::Read) } else { None }
+    })?;
+    Ok(())
 }
 
 /// Parses a duty in the form `SLOT/KIND`.
@@ -116,34 +155,46 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
     if step.lost > 0 {
         terminal::say(&format!("! {} inputs were not recorded here", step.lost))?;
     }
-    if step.is_routine {
-        return Ok(());
-    }
-    let mut lines = Vec::new();
-    for output in step.outputs {
-        if let Output::Event(EngineEvent::Over(report)) = output {
-            if filter.duty.is_none_or(|duty| duty == report.duty) && report.missed.is_some() {
-                lines.push(missed_duty(&step.as_logged(report)));
-            }
-        } else if !filter.missed
-            && let Some(line) = line(output, step.is_fast)
-        {
-            lines.push(line);
-        }
-    }
-    if !filter.missed {
-        lines.extend(review(step.outputs));
-    }
-    let about = |text: &str| filter.duty.is_none_or(|duty| concerns(text, duty));
+    let Some(ShownStep { slot, ms, input, actions }) = ShownStep::of(step, filter) else { return Ok(()) };
     if filter.missed {
-        return lines.iter().try_for_each(|line| terminal::say(line));
+        return actions.iter().try_for_each(|line| terminal::say(line));
     }
-    lines.retain(|line| about(line));
-    if !about(&step.input) && lines.is_empty() {
-        return Ok(());
+
+    terminal::say(&format!("{slot:>8} {:>+8.3} {input}", ms as f64 / 1_000.0))?;
+    actions.iter().try_for_each(|line| terminal::say(&format!("{:18}► {line}", "")))
+}
+
+impl ShownStep {
+    /// Returns `None` if the filter leaves nothing of the step.
+    fn of(step: &Step<'_>, filter: &Filter) -> Option<ShownStep> {
+        if step.is_routine {
+            return None;
+        }
+
+        let mut actions = Vec::new();
+        for output in step.outputs {
+            if let Output::Event(EngineEvent::Over(report)) = output {
+                if filter.duty.is_none_or(|duty| duty == report.duty) && report.missed.is_some() {
+                    actions.push(missed_duty(&step.as_logged(report)));
+                }
+            } else if !filter.missed {
+                actions.extend(line(output, step.is_fast));
+            }
+        }
+        if !filter.missed {
+            actions.extend(review(step.outputs));
+        }
+
+        let about = |text: &str| filter.duty.is_none_or(|duty| concerns(text, duty));
+        actions.retain(|line| about(line));
+        if actions.is_empty() && (filter.missed || !about(&step.input)) {
+            return None;
+        }
+
+        let slot = step.spec.slot_at_ns(step.at.0);
+        let ms = (step.at.0 - step.spec.slot_start_ns(slot)) / 1_000_000;
+        Some(ShownStep { slot: slot.0, ms, input: step.input.clone(), actions })
     }
-    terminal::say(&format!("{} {}", time(step), step.input))?;
-    lines.iter().try_for_each(|line| terminal::say(&format!("{:18}► {line}", "")))
 }
 
 /// Returns true if an output line mentions the duty.
@@ -154,13 +205,6 @@ fn concerns(line: &str, duty: Duty) -> bool {
         let after = line[at + name.len()..].chars().next();
         before && after.is_none_or(|after| !after.is_ascii_alphabetic() && after != '_')
     })
-}
-
-/// Formats a step's time as its slot and the seconds into that slot.
-fn time(step: &Step<'_>) -> String {
-    let slot = step.spec.slot_at_ns(step.at.0);
-    let into_ms = (step.at.0 - step.spec.slot_start_ns(slot)) / 1_000_000;
-    format!("{:>8} {:>+8.3}", slot.0, into_ms as f64 / 1_000.0)
 }
 
 fn missed_duty(report: &DutyReport) -> String {

@@ -1,67 +1,61 @@
 //! `phalanx report`: what the validators have earned and lost, from the history of this node.
 
+pub(crate) mod transfer;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
-use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Totals, by_cause};
+use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Source, Totals, by_cause};
 use error_help::Explanation;
 use serde::Serialize;
+use store::clock::unix_now;
 use store::names;
 
 use crate::arguments::{self, ReportTable};
+use crate::{json, terminal};
 
 /// The maximum number of rows per list in the text report, except for the list of days. JSON and CSV include all rows.
 const ROWS: usize = 20;
 
 pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
-    let now = store::clock::unix_now();
-    let last = arguments.to.unwrap_or(Date::at(now));
-    let first = arguments.from.unwrap_or(last.back(29));
-    ensure!(
-        first <= last,
-        Explanation::new(format!("--from {first} is after the end date, {last}"))
-            .help("choose an earlier --from or a later --to")
-    );
+    let (first, last) = arguments.period.dates()?;
     let path = arguments.node.data().path(names::EARNINGS);
-    let unreadable = || format!("cannot read the earnings history in {}", path.display());
     ensure!(
-        path.try_exists().with_context(unreadable)?,
+        path.try_exists().with_context(|| unreadable(&path))?,
         Explanation::new(format!(
             "no earnings history found at {}: the node creates it when it runs",
             path.display()
         ))
         .about_file(&path)
     );
-    // An intruder in the node may have written the file. SQLite writes to it when it undoes an interrupted change.
-    let files = earnings::files(&path);
-    sandbox::confine_if_supported(|path| {
-        if files.iter().any(|file| file == path) { Some(sandbox::Right::Write) } else { None }
-    })
-    .with_context(unreadable)?;
-    let read = Reader::open(&path, now).and_then(|reader| Ok((reader.report(first, last)?, reader)));
-    let in_words = |error: FileError| {
-        if error.is_damage() {
-            anyhow!(
-                "the file is empty or corrupt. The node will start a new history when it next starts; ask another operator for a report \
-                 that covers the earlier period"
-            )
-        } else {
-            error.into()
-        }
-    };
-    let (report, reader) = read.map_err(in_words).with_context(unreadable)?;
-    // A table has no place for this.
-    if arguments.csv.is_some() {
-        missing_parts(&report).iter().for_each(|part| eprintln!("warning: {part}"));
+    if let Some(file) = &arguments.export {
+        return transfer::export(&path, file);
     }
+    if let Some(file) = &arguments.import {
+        return transfer::import(&path, file);
+    }
+
+    confine_to(&path)?;
+    let read = Reader::open(&path, unix_now()).and_then(|reader| Ok((reader.report(first, last)?, reader)));
+    let (report, reader) = read.map_err(|error| in_words(error, &path))?;
+
+    // A table has no place for this.
+    if arguments.csv.is_some() || arguments.json {
+        missing_parts(&report).iter().for_each(|part| terminal::warning(part));
+    }
+    if arguments.json {
+        json::set_result(Dated { from: first.to_string(), to: last.to_string(), report });
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match arguments.csv {
         Some(table) => csv(table, &reader, &report, (first, last), &mut output),
-        None if arguments.json => json(&report, (first, last), &mut output),
         None => writeln!(output, "{}", text(&report, first, last).join("\n")),
     };
     match written.and_then(|()| output.flush()) {
@@ -72,19 +66,38 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn json(report: &Report, (first, last): (Date, Date), mut output: impl Write) -> io::Result<()> {
-    #[derive(Serialize)]
-    struct Dated<'a> {
-        from: String,
-        to: String,
-        #[serde(flatten)]
-        report: &'a Report,
-    }
-    serde_json::to_writer_pretty(
-        &mut output,
-        &Dated { from: first.to_string(), to: last.to_string(), report },
-    )?;
-    writeln!(output)
+#[derive(Serialize)]
+struct Dated {
+    from: String,
+    to: String,
+    #[serde(flatten)]
+    report: Report,
+}
+
+/// Leaves this process no file but the history, which an intruder in the node may have written. Even a reader needs to write to it,
+/// because SQLite may have to undo an interrupted change.
+fn confine_to(history: &Path) -> anyhow::Result<()> {
+    let files = earnings::files(history);
+    sandbox::confine_if_supported(|path| {
+        files.iter().any(|file| file == path).then_some(sandbox::Right::Write)
+    })
+    .with_context(|| unreadable(history))
+}
+
+fn unreadable(history: &Path) -> String {
+    format!("cannot read the earnings history in {}", history.display())
+}
+
+fn in_words(error: FileError, history: &Path) -> anyhow::Error {
+    let error = if error.is_damage() {
+        anyhow!(
+            Explanation::new("the file is empty or corrupt")
+                .help("Restart the node, which recovers the readable days. Then fill the gaps with `phalanx report --import`")
+        )
+    } else {
+        error.into()
+    };
+    error.context(unreadable(history))
 }
 
 fn csv(
@@ -151,13 +164,20 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     }
     lines.extend(fees(report));
     lines.extend(missing_parts(report));
+    let imported = report.days.iter().filter(|day| day.source == Source::Imported).count();
+    if imported > 0 {
+        lines.push(format!("The totals include {} imported from another operator.", count(imported, "day")));
+    }
 
-    let days = report
-        .days
-        .iter()
-        .map(|day| [sums(&day.date, &day.period.totals), vec![day.period.gap_epochs.to_string()]].concat());
+    let days = report.days.iter().map(|day| {
+        [
+            sums(&day.date, &day.period.totals),
+            vec![day.period.gap_epochs.to_string(), day.source.name().to_owned()],
+        ]
+        .concat()
+    });
     sections.push(table(
-        "Day|Earned|Possible|Efficiency|Included|Correct head|Blocks|Gap epochs",
+        "Day|Earned|Possible|Efficiency|Included|Correct head|Blocks|Gap epochs|Source",
         1,
         days.collect(),
         None,
@@ -336,7 +356,8 @@ fn promises(report: &Report) -> Vec<String> {
 fn missing_parts(report: &Report) -> Vec<String> {
     let late = report.history_begins.map(|time| {
         format!(
-            "This node's history starts at {}. If the validators were active before then, another operator may have the earlier data.",
+            "This node's history starts at {}. If the validators were active before then, import the earlier days from another operator \
+             with `phalanx report --import`.",
             utc_time(time)
         )
     });
@@ -347,7 +368,10 @@ fn missing_parts(report: &Report) -> Vec<String> {
     } else {
         None
     };
-    late.into_iter().chain(gaps).collect()
+    let damaged = (report.damaged_rows > 0).then(|| {
+        format!("The report omits {} of the history file.", count(report.damaged_rows, "damaged row"))
+    });
+    late.into_iter().chain(gaps).chain(damaged).collect()
 }
 
 /// Formats a table of lost rewards, largest first. Each row groups the duties that failed for the same reason, with the same operators

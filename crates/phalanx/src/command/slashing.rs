@@ -326,7 +326,7 @@ pub(crate) fn show(arguments: &SlashingShow) -> anyhow::Result<ExitCode> {
     let validators: Vec<(GroupKey, Watermark)> =
         ledger.history.data.iter().map(|history| (GroupKey(history.pubkey), watermark(history))).collect();
     if arguments.json {
-        terminal::say(&as_json(&ledger, &validators))?;
+        crate::json::set_result(as_json(&ledger, &validators));
         return Ok(ExitCode::SUCCESS);
     }
     terminal::say(&as_table(&ledger, &validators))?;
@@ -357,7 +357,7 @@ fn columns(watermark: &Watermark) -> [String; 3] {
     ]
 }
 
-fn as_json(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> String {
+fn as_json(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> serde_json::Value {
     let entries: Vec<_> = validators
         .iter()
         .map(|(key, watermark)| {
@@ -370,14 +370,11 @@ fn as_json(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> Str
         })
         .collect();
     let root = ledger.history.metadata.genesis_validators_root.to_string();
-    format!(
-        "{:#}",
-        serde_json::json!({
-            "genesis_validators_root": root,
-            "last_epoch": ledger.handover.map(|handover| handover.last_epoch.to_string()),
-            "validators": entries
-        })
-    )
+    serde_json::json!({
+        "genesis_validators_root": root,
+        "last_epoch": ledger.handover.map(|handover| handover.last_epoch.to_string()),
+        "validators": entries
+    })
 }
 
 /// Reads the slashing protection database, even while its node is running. `detail` selects all records, or only each validator's highest

@@ -42,7 +42,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let status = NodeStatus::deserialize(&json)
         .map_err(|error| setup::monitoring::Error::NoStatus { address, why: error.to_string() })?;
     if arguments.json {
-        terminal::say(&serde_json::to_string_pretty(&json)?)?;
+        crate::json::set_result(json);
     } else {
         // Figures that only a later release can read must not hide the headline.
         let figures = summary::Figures::deserialize(&json).unwrap_or_default();
@@ -94,7 +94,7 @@ fn waiting(title: &str, as_json: bool) -> anyhow::Result<ExitCode> {
     let verdict =
         serde_json::json!({ "level": "poor", "state": "starting", "title": title, "is_working": false });
     match as_json {
-        true => terminal::say(&serde_json::to_string_pretty(&serde_json::json!({ "verdict": verdict }))?)?,
+        true => crate::json::set_result(serde_json::json!({ "verdict": verdict })),
         false => terminal::say(&format!("{}\n\n{}", terminal::one_line(title), starting::NOTHING_TO_DO))?,
     }
     Ok(ExitCode::FAILURE)

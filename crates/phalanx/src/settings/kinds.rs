@@ -196,7 +196,7 @@ const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients b
     old_operator_enr one_subcommittee_from operator_enrs operator_enrs_to_remove optional_requests p2p_addresses p2p_external_hostname \
     p2p_max_connections p2p_max_reservations p2p_peers participating_operator_enrs pace_factor payload_kib peer_names record_minutes reorg replace \
     restart round_trip_ms seed signature slot_ms slots slots_per_epoch slow_node source switch testnet_capella_hard_fork testnet_chain_id \
-    testnet_fork_version testnet_genesis_timestamp testnet_name testnet_slots_per_epoch threshold to uplink_mbit validators";
+    testnet_fork_version testnet_genesis_timestamp testnet_name testnet_slots_per_epoch threshold to uplink_mbit validators year";
 
 fn tables(flag: &Arg) -> Option<&'static [Table]> {
     let kinds: [(bool, &[Table]); 18] = [

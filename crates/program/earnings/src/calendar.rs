@@ -28,6 +28,11 @@ impl Date {
         Date(self.0.saturating_sub(days))
     }
 
+    /// Returns the first and the last day of a year, or `None` if it is before 1970 or after 9999.
+    pub fn bounds_of_year(year: u16) -> Option<(Date, Date)> {
+        Some((format!("{year}-01-01").parse().ok()?, format!("{year}-12-31").parse().ok()?))
+    }
+
     pub(super) fn time(self) -> u64 {
         u64::from(self.0) * 86_400
     }

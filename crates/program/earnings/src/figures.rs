@@ -6,7 +6,7 @@ use diagnosis::BlockSteps;
 use diagnosis::rewards::Earning;
 use serde::Serialize;
 
-/// The summary of the earnings history that a running node shows. It is rebuilt once per epoch.
+/// The summary of the earnings history that a running node shows. It is rebuilt whenever the node adds to the history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
     /// The start of the first epoch with known earnings, in Unix seconds. `None` if there is no such epoch yet.
@@ -57,6 +57,19 @@ pub struct LastDay {
     pub earned_gwei: i64,
     /// The consensus rewards that the cluster would have earned in these 24 hours if it had performed every duty perfectly.
     pub possible_gwei: i64,
+    /// The slots of the blocks that were missed in the 24 hours up to now, newest first. These do not lag.
+    pub missed_blocks: Vec<u64>,
+}
+
+/// A block that the cluster missed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissedBlock {
+    /// The block's slot.
+    pub slot: u64,
+    /// The slot's start time, in Unix seconds.
+    pub time: u64,
+    /// How far the proposal got on this node. `None` if the node has no record of it.
+    pub steps: Option<BlockSteps>,
 }
 
 /// The earnings history for a range of days, as shown by `phalanx report`.
@@ -83,6 +96,8 @@ pub struct Report {
     pub operators: Vec<Participation>,
     /// The epoch ranges with missing or incomplete data, oldest first.
     pub gaps: Vec<Gap>,
+    /// The number of unreadable rows in the history file. The report omits what they held.
+    pub damaged_rows: usize,
 }
 
 /// A run of consecutive epochs whose earnings data is missing or incomplete.
@@ -131,6 +146,8 @@ pub struct Totals {
     /// The execution rewards that the fee recipient was owed but did not receive. Not included in `possible_gwei`, which covers only
     /// consensus rewards.
     pub lost_fees_gwei: i64,
+    /// The number of blocks on the chain whose execution rewards this node could neither find nor estimate.
+    pub blocks_with_unknown_fees: i64,
 }
 
 impl Totals {
@@ -176,6 +193,8 @@ impl Totals {
         self.fields().into_iter().zip(other.values()).for_each(|(sum, more)| *sum = sum.saturating_add(more));
         self.verified_fees_gwei = self.verified_fees_gwei.saturating_add(other.verified_fees_gwei);
         self.lost_fees_gwei = self.lost_fees_gwei.saturating_add(other.lost_fees_gwei);
+        self.blocks_with_unknown_fees =
+            self.blocks_with_unknown_fees.saturating_add(other.blocks_with_unknown_fees);
     }
 
     /// Returns earned rewards as a percentage of possible rewards. Negative if penalties outweigh rewards, and `None` if no reward was
@@ -230,6 +249,32 @@ pub struct Day {
     /// The day's totals.
     #[serde(flatten)]
     pub period: Period,
+    /// Where the day's totals come from.
+    pub source: Source,
+}
+
+/// Where a day's totals come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    /// This node collected them.
+    #[default]
+    Own,
+    /// They come from another operator's export.
+    Imported,
+    /// The history has nothing for the day.
+    Missing,
+}
+
+impl Source {
+    /// Returns the name that text, JSON and CSV use.
+    pub fn name(self) -> &'static str {
+        match self {
+            Source::Own => "own",
+            Source::Imported => "imported",
+            Source::Missing => "missing",
+        }
+    }
 }
 
 /// The rewards paid in one epoch: for its blocks and sync committee messages, and for the previous epoch's attestations.

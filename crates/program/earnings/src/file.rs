@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::GroupKey;
 use diagnosis::BlockSteps;
 use diagnosis::rewards::ASSESSED_EPOCHS;
 use eth::{Epoch, Root, Spec};
@@ -68,14 +69,22 @@ const TABLES: &str = "
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
 
 /// The SQL that creates the tables which were added after the first version of the schema. They hold each block's fee check and timings,
-/// and per-epoch attestation figures. [`Fee`] and [`BlockSteps`] are stored as JSON.
+/// per-epoch attestation figures, and the days that came from another operator. [`Fee`] and [`BlockSteps`] are stored as JSON.
 ///
 /// A stored history may lack these tables, so each opening creates the missing ones.
 const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
     CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);
-    CREATE TABLE IF NOT EXISTS inclusion (epoch INTEGER PRIMARY KEY, due, included, late);";
+    CREATE TABLE IF NOT EXISTS inclusion (epoch INTEGER PRIMARY KEY, due, included, late);
+    CREATE TABLE IF NOT EXISTS imported_days (day INTEGER PRIMARY KEY);";
+
+/// The SQL expression for the history's first epoch, in a query on the table `chain`. It does not depend on that value being intact.
+pub(super) const FIRST_EPOCH: &str =
+    "CASE typeof(first_epoch) WHEN 'integer' THEN first_epoch ELSE (SELECT min(epoch) FROM epochs) END";
+
+/// The amounts that one epoch adds to a day: validator IDs, each with the values of its [`Totals`].
+pub(super) type Added = Vec<(i64, [i64; 12])>;
 
 /// An error reading or writing the earnings history.
 #[derive(Debug, thiserror::Error)]
@@ -114,11 +123,11 @@ impl FileError {
 /// A handle for writing a node's earnings history database.
 #[derive(Clone, Debug)]
 pub struct HistoryFile {
-    path: PathBuf,
-    root: Root,
-    calendar: Calendar,
+    pub(super) path: PathBuf,
+    pub(super) root: Root,
+    pub(super) calendar: Calendar,
     /// The node keys of the current operators, by position.
-    operators: Vec<String>,
+    pub(super) operators: Vec<String>,
 }
 
 /// Which epochs the earnings database already contains, so that the task that fetches rewards knows what is left to fetch.
@@ -135,14 +144,14 @@ pub struct Progress {
     pub incomplete: BTreeSet<Epoch>,
 }
 
-/// Returns every absolute path that may be opened for the earnings database at `path`: the file itself, its SQLite journal, and the
-/// `.damaged` name to which a corrupt database is moved. Paths with symlinks resolved are included, because SQLite resolves them first.
+/// Returns every absolute path that may be opened for the earnings database at `path`: the file itself, the `.damaged` name to
+/// which a corrupt database is moved, and the SQLite journal of each. Paths with symlinks resolved are included, because SQLite resolves them first.
 pub fn files(path: &Path) -> Vec<PathBuf> {
     let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let in_real_directory = || Some(whole.parent()?.canonicalize().ok()?.join(whole.file_name()?));
     let real = whole.canonicalize().ok().or_else(in_real_directory);
     let with_endings = |file: PathBuf| {
-        ["", "-journal", ".damaged"]
+        ["", "-journal", ".damaged", ".damaged-journal"]
             .map(|ending| std::ffi::OsString::from_iter([file.as_os_str(), ending.as_ref()]).into())
     };
     real.into_iter().chain([whole]).flat_map(with_endings).collect()
@@ -163,8 +172,12 @@ pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
 /// Creates the tables of the earnings history in an empty database.
 pub(super) fn create_tables(file: &Connection) -> rusqlite::Result<()> {
     file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
-    file.execute_batch(LATER_TABLES)?;
+    add_missing_tables(file)?;
     file.pragma_update(None, "user_version", VERSION)
+}
+
+pub(super) fn add_missing_tables(file: &Connection) -> rusqlite::Result<()> {
+    file.execute_batch(LATER_TABLES)
 }
 
 pub(super) fn version(connection: &Connection) -> rusqlite::Result<i64> {
@@ -209,7 +222,7 @@ impl HistoryFile {
                 create_tables(file)?;
                 file.execute("INSERT INTO chain VALUES (?, ?, ?, ?, NULL)", chain)?;
             }
-            file.execute_batch(LATER_TABLES)?;
+            add_missing_tables(file)?;
             if file.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))? != "ok" {
                 return Err(FileError::Damaged);
             }
@@ -232,12 +245,14 @@ impl HistoryFile {
     pub fn progress(&self, from: Epoch) -> Result<Progress, FileError> {
         let file = connect(&self.path)?;
         let epoch = |number: i64| Epoch(number.cast_unsigned());
-        let first =
-            file.query_row("SELECT first_epoch FROM chain", [], |row| row.get::<_, Option<i64>>(0))?;
+        let first = file
+            .query_row(&format!("SELECT {FIRST_EPOCH} FROM chain"), [], |row| row.get::<_, Option<i64>>(0))?;
         let mut stored = file.prepare("SELECT epoch FROM epochs WHERE epoch >= ?")?;
         let stored =
             stored.query_map([signed(from.0)], |row| row.get(0).map(epoch))?.collect::<Result<_, _>>()?;
-        let mut open = file.prepare("SELECT epoch, anchor FROM open_epochs")?;
+        let mut open = file.prepare(
+            "SELECT epoch, anchor FROM open_epochs WHERE typeof(anchor) = 'blob' AND length(anchor) = 32",
+        )?;
         let open = open
             .query_map([], |row| Ok((epoch(row.get(0)?), Root(row.get(1)?))))?
             .collect::<Result<_, _>>()?;
@@ -362,14 +377,8 @@ impl HistoryFile {
         }
         let mut added = Vec::new();
         let mut sum = Totals::default();
-        let mut validator = file.prepare_cached(
-            "INSERT INTO validators VALUES (NULL, ?, ?) ON CONFLICT DO UPDATE SET chain_index = excluded.chain_index RETURNING id",
-        )?;
         for (index, (key, totals)) in &accounts.validators {
-            added.push((
-                validator.query_row(params![key.0.0, signed(index.0)], |row| row.get(0))?,
-                totals.values(),
-            ));
+            added.push((validator_id(file, key, index.0)?, totals.values()));
             sum.add(*totals);
         }
         added.insert(0, (CLUSTER, sum.values()));
@@ -427,7 +436,7 @@ impl HistoryFile {
         Ok(())
     }
 
-    fn operator_ids(&self, file: &Connection) -> rusqlite::Result<Vec<i64>> {
+    pub(super) fn operator_ids(&self, file: &Connection) -> rusqlite::Result<Vec<i64>> {
         let mut id = file.prepare_cached(
             "INSERT INTO operators VALUES (NULL, ?, '', NULL) ON CONFLICT DO UPDATE SET name = name RETURNING id",
         )?;
@@ -437,12 +446,7 @@ impl HistoryFile {
     /// Deletes an epoch's stored rewards, proposals and losses, and subtracts the epoch from its day's totals. Does nothing if the epoch is
     /// stored as finalized, because a reorg cannot change it.
     fn remove(&self, file: &Connection, epoch: Epoch) -> Result<(), FileError> {
-        let mut added = file.prepare_cached("SELECT added FROM open_epochs WHERE epoch = ?")?;
-        let Some(added) = added.query_row([signed(epoch.0)], |row| row.get::<_, String>(0)).optional()?
-        else {
-            return Ok(());
-        };
-        let added: Vec<(i64, [i64; 12])> = serde_json::from_str(&added).map_err(|_| FileError::Damaged)?;
+        let Some(added) = added_by(file, epoch.0)? else { return Ok(()) };
         add_to_day(file, self.calendar.day_of(epoch.0), &added, -1)?;
         for table in ["open_epochs", "epochs", "proposals", "losses", "attestations", "inclusion"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch = ?"), [signed(epoch.0)])?;
@@ -463,7 +467,28 @@ impl HistoryFile {
     }
 }
 
-fn add_to_day(file: &Connection, day: Date, added: &[(i64, [i64; 12])], sign: i64) -> rusqlite::Result<()> {
+/// Returns what an epoch has added to its day, or `None` if the epoch is final. An epoch with a damaged row counts as final.
+pub(super) fn added_by(file: &Connection, epoch: u64) -> rusqlite::Result<Option<Added>> {
+    let read = |row: &rusqlite::Row<'_>| Ok(row.get::<_, String>(0).ok());
+    let mut query = file.prepare_cached("SELECT added FROM open_epochs WHERE epoch = ?")?;
+    let json = query.query_row([signed(epoch)], read).optional()?.flatten();
+    Ok(json.and_then(|json| serde_json::from_str(&json).ok()))
+}
+
+/// Returns the validator's ID in this file, and adds the validator if it is new.
+pub(super) fn validator_id(file: &Connection, key: &GroupKey, index: u64) -> rusqlite::Result<i64> {
+    let mut id = file.prepare_cached(
+        "INSERT INTO validators VALUES (NULL, ?, ?) ON CONFLICT DO UPDATE SET chain_index = excluded.chain_index RETURNING id",
+    )?;
+    id.query_row(params![key.0.0, signed(index)], |row| row.get(0))
+}
+
+pub(super) fn add_to_day(
+    file: &Connection,
+    day: Date,
+    added: &[(i64, [i64; 12])],
+    sign: i64,
+) -> rusqlite::Result<()> {
     let sums = Totals::NAMES.map(|name| format!("{name} = {name} + excluded.{name}")).join(", ");
     let mut add = file.prepare_cached(&format!(
         "INSERT INTO days VALUES (?, ?{}) ON CONFLICT DO UPDATE SET {sums}",

@@ -84,6 +84,7 @@ impl Block {
         let checked = self.proposal();
         totals.add(Totals {
             lost_fees_gwei: self.loss().map_or(0, |loss| loss.lost_gwei),
+            blocks_with_unknown_fees: (!checked.is_missed && checked.execution_gwei.is_none()).into(),
             ..fees_of(&checked, checked.execution_gwei.unwrap_or(0))
         });
     }

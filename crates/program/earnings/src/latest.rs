@@ -17,12 +17,20 @@ const KEPT_FEES: usize = 128;
 pub struct Latest {
     summary: Mutex<Option<Arc<Summary>>>,
     fees: Mutex<VecDeque<Fee>>,
+    rebuilding: Mutex<()>,
 }
 
 impl Latest {
     /// Replaces the earnings summary.
     pub fn set_summary(&self, summary: Summary) {
         *self.summary.lock() = Some(Arc::new(summary));
+    }
+
+    /// Runs `rebuild`, which reads the history and replaces the summary, once any other task has finished doing so. Otherwise an older
+    /// reading could replace a newer one. Blocks the thread.
+    pub fn in_turn<T>(&self, rebuild: impl FnOnce() -> T) -> T {
+        let _turn = self.rebuilding.lock();
+        rebuild()
     }
 
     /// Returns the earnings summary, or `None` just after startup.

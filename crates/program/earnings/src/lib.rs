@@ -8,7 +8,7 @@
 //!
 //! `Payments` are the rewards that the chain paid in one epoch. The `Journal` holds this node's observations of recent duties, which
 //! explain lost rewards. `Accounts` combines both into one epoch's record. `HistoryFile` writes these records to the history database, and
-//! `Reader` queries it.
+//! `Reader` queries it. An *export* carries the history into a backup, or to another operator whose own history has gaps.
 //!
 //! **Never here:** a request to a beacon node, or anything that a duty waits for.
 //!
@@ -24,10 +24,12 @@
 mod accounts;
 mod calendar;
 mod causes;
+mod export;
 mod fee_text;
 mod fees;
 mod figures;
 mod file;
+mod import;
 mod income;
 mod journal;
 mod latest;
@@ -45,12 +47,14 @@ mod transaction;
 pub use accounts::{Accounts, PaidBlock, Payments, Validators, attesters};
 pub use calendar::Date;
 pub use causes::reason_text;
+pub use export::{EXPORT_BYTES, Exported};
 pub use fees::{BidPayload, Fee, FeeOutcome};
 pub use figures::{
-    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary,
-    Totals, ValidatorEarnings,
+    Day, EpochEarnings, Gap, LastDay, Loss, MissedBlock, PaidDuty, Participation, Period, Proposal, Report,
+    Source, Summary, Totals, ValidatorEarnings,
 };
 pub use file::{FileError, HistoryFile, Progress, files};
+pub use import::{ImportError, Imported, import_history, restore_history};
 pub use journal::{Journal, Seen, Signatures};
 pub use latest::Latest;
 pub use losses::{Cause, by_cause};

@@ -1,6 +1,11 @@
 //! Reads summaries and reports from the earnings history. Works whether or not the node is running.
+//!
+//! An unreadable row is skipped and counted. The validators' totals are read one day at a time, so that a report of many years never keeps
+//! the node from writing.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::path::Path;
 
@@ -8,15 +13,17 @@ use cluster::GroupKey;
 use diagnosis::BlockSteps;
 use diagnosis::rewards::{ASSESSED_EPOCHS, Earning, EpochRewards};
 use eth::PublicKeyBytes;
+use rusqlite::types::Type;
 use rusqlite::{Connection, Params, Row};
+use serde::de::DeserializeOwned;
 
 use super::calendar::{Calendar, Date};
 use super::fees::Fee;
 use super::figures::{
-    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary,
-    Totals, ValidatorEarnings,
+    Day, EpochEarnings, Gap, LastDay, Loss, MissedBlock, PaidDuty, Participation, Period, Proposal, Report,
+    Source, Summary, Totals, ValidatorEarnings,
 };
-use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
+use super::file::{CLUSTER, FIRST_EPOCH, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
 
 /// The number of recent epochs whose earnings a [`Summary`] lists.
@@ -28,14 +35,25 @@ const MOST_EPOCHS: u64 = 16_000_000;
 
 /// An open connection for querying the earnings history.
 pub struct Reader {
-    file: Connection,
-    calendar: Calendar,
-    today: Date,
+    pub(super) file: Connection,
+    pub(super) calendar: Calendar,
+    /// The current time, in Unix seconds.
+    now: u64,
     /// The epochs whose rewards should be in the database by now. An epoch in this range without stored rewards is reported as a gap.
-    due: Range<u64>,
+    pub(super) due: Range<u64>,
+    /// The hashes of the unreadable rows met so far. Several queries can meet the same row.
+    damaged: RefCell<BTreeSet<u64>>,
 }
 
 type Rows<T> = Result<Vec<T>, FileError>;
+
+/// The validators' totals over the days read so far.
+#[derive(Default)]
+struct Sums {
+    by_id: HashMap<i64, Totals>,
+    /// What the fee checks change in those totals, by validator index.
+    corrections: HashMap<u64, Totals>,
+}
 
 #[allow(clippy::missing_errors_doc, reason = "each query fails if the file cannot be read or is damaged")]
 impl Reader {
@@ -43,8 +61,10 @@ impl Reader {
     /// already have rewards.
     pub fn open(path: &Path, now: u64) -> Result<Reader, FileError> {
         let file = connect(path)?;
-        let query = "SELECT genesis_time, slot_ms, slots_per_epoch, first_epoch, (SELECT max(epoch) + 1 FROM epochs) FROM chain";
-        let (calendar, first, end) = file.query_row(query, [], |row| {
+        let query = format!(
+            "SELECT genesis_time, slot_ms, slots_per_epoch, {FIRST_EPOCH}, (SELECT max(epoch) + 1 FROM epochs) FROM chain"
+        );
+        let (calendar, first, end) = file.query_row(&query, [], |row| {
             let calendar = Calendar {
                 genesis_time: number(row, 0)?,
                 slot_ms: number(row, 1)?,
@@ -55,13 +75,18 @@ impl Reader {
         // The epoch that has just ended may still be collected.
         let end = end.unwrap_or(0).max(calendar.epoch_at(now).saturating_sub(1));
         let due = first.map_or(0..0, |first| first.max(end.saturating_sub(MOST_EPOCHS))..end.max(first));
-        Ok(Reader { file, calendar, today: Date::at(now), due })
+        Ok(Reader { file, calendar, now, due, damaged: RefCell::default() })
     }
 
     /// Builds the report for the days from `first` to `last`, inclusive.
     pub fn report(&self, first: Date, last: Date) -> Result<Report, FileError> {
-        let _one_moment = self.file.unchecked_transaction()?;
-        let days = self.days(first, last)?;
+        let (mut days, mut sums) = (Vec::new(), Sums::default());
+        for date in self.dates(first, last) {
+            let _one_moment = self.file.unchecked_transaction()?;
+            days.push(self.day(date)?);
+            self.add_day(date, &mut sums)?;
+        }
+
         let epochs = self.calendar.epochs_of(first, last);
         let latest = "SELECT max(epoch) FROM epochs WHERE epoch >= ? AND epoch < ?";
         let history_begins = if self.due.start > epochs.start {
@@ -74,20 +99,22 @@ impl Reader {
             last_epoch: self.file.query_row(latest, bounds(&epochs), |row| optional(row, 0))?,
             total: Period::of(&days),
             days,
-            validators: self.validators(first, last)?,
+            validators: self.by_validator(sums)?,
             proposals: self.proposals(&epochs, i64::MAX)?,
             fees: self.fees(&epochs)?,
             losses: self.losses(&epochs, i64::MAX)?,
             operators: self.operators(first, last)?,
             gaps: self.gaps(self.due_of(&epochs))?,
+            damaged_rows: self.damaged_rows(),
         })
     }
 
     /// Builds the summary that a running node shows in its dashboard and uses for alerts. It covers the last year, so its cost is bounded.
     pub fn summary(&self) -> Result<Summary, FileError> {
-        let today = self.today;
+        let today = Date::at(self.now);
         let calendar = self.calendar;
-        let days = self.days(today.back(KEPT_DAYS), today)?;
+        let days: Vec<Day> =
+            self.dates(today.back(KEPT_DAYS), today).map(|date| self.day(date)).collect::<Result<_, _>>()?;
         let last = |count: u32| {
             Period::of(&days[days.partition_point(|day| day.time < today.back(count - 1).time())..])
         };
@@ -118,56 +145,102 @@ impl Reader {
 
     /// Returns each validator's totals for the days from `first` to `last`, inclusive.
     pub fn validators(&self, first: Date, last: Date) -> Rows<ValidatorEarnings> {
-        let sums = Totals::NAMES.map(|name| format!("sum({name})")).join(", ");
-        let query = format!(
-            "SELECT chain_index, public_key, {sums} FROM days CROSS JOIN validators ON validator = id
-             WHERE day BETWEEN ? AND ? GROUP BY id ORDER BY chain_index"
-        );
-        let mut validators = self.rows(&query, [first.0, last.0], |row| {
-            Ok(ValidatorEarnings {
-                index: number(row, 0)?,
-                public_key: GroupKey(PublicKeyBytes(row.get(1)?)),
-                totals: totals(row)?,
-            })
-        })?;
-
-        for block in self.blocks(&self.calendar.epochs_of(first, last), i64::MAX)? {
-            if let Ok(position) = validators.binary_search_by_key(&block.forecast.validator, |it| it.index) {
-                block.correct(&mut validators[position].totals);
-            }
+        let mut sums = Sums::default();
+        for date in self.dates(first, last) {
+            let _one_moment = self.file.unchecked_transaction()?;
+            self.add_day(date, &mut sums)?;
         }
-        Ok(validators)
+        self.by_validator(sums)
     }
 
-    fn days(&self, first: Date, last: Date) -> Rows<Day> {
-        let mut days = Vec::new();
-        if self.due.is_empty() {
-            return Ok(days);
+    fn add_day(&self, date: Date, sums: &mut Sums) -> Result<(), FileError> {
+        for (id, totals) in self.validators_on(date)? {
+            sums.by_id.entry(id).or_default().add(totals);
         }
-        let begun = self.calendar.day_of(self.due.start);
-        let reached = self.calendar.day_of(self.due.end - 1);
-        for date in (first.max(begun).0..=last.min(reached.max(self.today)).0).map(Date) {
-            let totals = self.rows(
-                "SELECT * FROM days WHERE day = ? AND validator = ?",
-                [date.0.into(), CLUSTER],
-                totals,
-            )?;
-            let mut totals = totals.first().copied().unwrap_or_default();
-            let epochs = self.calendar.epochs_of(date, date);
-            if totals.blocks > 0 {
-                for block in self.blocks(&epochs, i64::MAX)? {
-                    block.correct(&mut totals);
-                }
-            }
+        for block in self.blocks(&self.calendar.epochs_of(date, date), i64::MAX)? {
+            block.correct(sums.corrections.entry(block.forecast.validator).or_default());
+        }
+        Ok(())
+    }
 
-            let due = self.due_of(&epochs);
-            let known = "SELECT count(*) FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ?";
-            let known_epochs = self.rows(known, bounds(&due), |row| number(row, 0))?.into_iter().sum();
-            let gap_epochs = (due.end - due.start).saturating_sub(known_epochs);
-            let period = Period { totals, known_epochs, gap_epochs };
-            days.push(Day { date: date.to_string(), time: date.time(), period });
+    fn by_validator(&self, mut sums: Sums) -> Rows<ValidatorEarnings> {
+        let mut all = Vec::new();
+        for (id, index, public_key) in self.known_validators()? {
+            if let Some(mut totals) = sums.by_id.remove(&id) {
+                totals.add(sums.corrections.remove(&index).unwrap_or_default());
+                all.push(ValidatorEarnings { index, public_key, totals });
+            }
         }
-        Ok(days)
+        Ok(all)
+    }
+
+    /// Returns each validator's ID in this file, its index and its key, sorted by index.
+    pub(super) fn known_validators(&self) -> Rows<(i64, u64, GroupKey)> {
+        self.rows("SELECT id, chain_index, public_key FROM validators ORDER BY chain_index", [], |row| {
+            Ok((row.get(0)?, number(row, 1)?, GroupKey(PublicKeyBytes(row.get(2)?))))
+        })
+    }
+
+    /// Returns a day's stored totals by validator ID.
+    pub(super) fn validators_on(&self, date: Date) -> Rows<(i64, Totals)> {
+        self.rows("SELECT * FROM days WHERE day = ? AND validator > ?", [date.0.into(), CLUSTER], |row| {
+            Ok((row.get(1)?, totals(row)?))
+        })
+    }
+
+    /// Returns the cluster's stored totals for a day, or `None` if the history has nothing for it.
+    pub(super) fn cluster_on(&self, date: Date) -> Result<Option<Totals>, FileError> {
+        let query = "SELECT * FROM days WHERE day = ? AND validator = ?";
+        if let Some(totals) = self.rows(query, [date.0.into(), CLUSTER], totals)?.pop() {
+            return Ok(Some(totals));
+        }
+
+        // The cluster's row may be damaged.
+        Ok(self.validators_on(date)?.into_iter().map(|(_, totals)| totals).reduce(|mut sum, more| {
+            sum.add(more);
+            sum
+        }))
+    }
+
+    pub(super) fn is_imported(&self, date: Date) -> Result<bool, FileError> {
+        Ok(self.file.table_exists(None, "imported_days")?
+            && self.file.prepare_cached("SELECT 1 FROM imported_days WHERE day = ?")?.exists([date.0])?)
+    }
+
+    /// Returns the days from `first` to `last` that the history should cover.
+    pub(super) fn dates(&self, first: Date, last: Date) -> impl Iterator<Item = Date> + use<> {
+        let begun = self.calendar.day_of(self.due.start);
+        let reached = self.calendar.day_of(self.due.end.saturating_sub(1));
+        let days = first.max(begun).0..=last.min(reached.max(Date::at(self.now))).0;
+        (!self.due.is_empty()).then_some(days).into_iter().flatten().map(Date)
+    }
+
+    fn day(&self, date: Date) -> Result<Day, FileError> {
+        let stored = self.cluster_on(date)?;
+        let mut totals = stored.unwrap_or_default();
+        let epochs = self.calendar.epochs_of(date, date);
+        if totals.blocks > 0 {
+            for block in self.blocks(&epochs, i64::MAX)? {
+                block.correct(&mut totals);
+            }
+        }
+
+        let due = self.due_of(&epochs);
+        let known = "SELECT count(*) FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ?";
+        let known_epochs = self.rows(known, bounds(&due), |row| number(row, 0))?.into_iter().sum();
+        let gap_epochs = (due.end - due.start).saturating_sub(known_epochs);
+
+        let source = match stored {
+            None if !due.is_empty() => Source::Missing,
+            _ if self.is_imported(date)? => Source::Imported,
+            _ => Source::Own,
+        };
+        Ok(Day {
+            date: date.to_string(),
+            time: date.time(),
+            period: Period { totals, known_epochs, gap_epochs },
+            source,
+        })
     }
 
     fn last_epochs(&self) -> Rows<EpochEarnings> {
@@ -189,7 +262,9 @@ impl Reader {
     }
 
     fn last_day(&self) -> Result<LastDay, FileError> {
-        let mut day = LastDay::default();
+        let missed = self.missed_blocks(86_400, SHOWN_ROWS as usize)?;
+        let mut day =
+            LastDay { missed_blocks: missed.iter().map(|block| block.slot).collect(), ..LastDay::default() };
         if !self.file.table_exists(None, "inclusion")? {
             return Ok(day);
         }
@@ -243,34 +318,39 @@ impl Reader {
         self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
     }
 
-    /// Returns the timeline of each block proposal that the cluster missed, newest first. A timeline shows when the block was requested,
-    /// agreed on, signed and published.
+    /// Returns the latest `most` blocks that the cluster has missed in the last `seconds`, newest first.
     ///
-    /// A block counts as missed if the earnings database says that the chain lacks it. If the database does not cover that slot yet, this
-    /// node's own record of the proposal decides.
-    pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
-        let booked = self.blocks(&self.last_year(), i64::MAX)?;
-        let is_missed: BTreeMap<u64, bool> =
-            booked.iter().map(|it| (it.forecast.slot, it.forecast.is_missed)).collect();
+    /// For a slot that the history has no rewards for yet, this node's own record of the proposal decides.
+    pub fn missed_blocks(&self, seconds: u64, most: usize) -> Rows<MissedBlock> {
+        let since = self.now.saturating_sub(seconds);
+        let epochs = self.calendar.epoch_at(since)..self.due.end;
+        let first_slot = epochs.start.saturating_mul(self.calendar.slots_per_epoch);
 
-        let mut all = self.latest_steps(usize::MAX)?;
-        all.retain(|steps| is_missed.get(&steps.slot).copied().unwrap_or(steps.is_lost));
-        Ok(all)
+        let mut steps: BTreeMap<u64, BlockSteps> =
+            self.steps("WHERE slot >= ?", signed(first_slot))?.into_iter().map(|it| (it.slot, it)).collect();
+        let mut is_missed: BTreeMap<u64, bool> = steps.values().map(|it| (it.slot, it.is_lost)).collect();
+        is_missed.extend(
+            self.blocks(&epochs, i64::MAX)?.iter().map(|it| (it.forecast.slot, it.forecast.is_missed)),
+        );
+
+        let slots = is_missed.into_iter().rev().filter(|(_, is_missed)| *is_missed).map(|(slot, _)| slot);
+        let missed = slots.map(|slot| MissedBlock {
+            slot,
+            time: self.calendar.time_of_slot(slot),
+            steps: steps.remove(&slot),
+        });
+        Ok(missed.filter(|block| block.time >= since).take(most).collect())
     }
 
     /// Reads block proposal timelines, which record when each step of a proposal happened. `selection` is an SQL clause that picks the
-    /// rows, and `value` is bound to its `?` parameter. Unreadable rows are skipped, so that one bad row does not make the whole history
-    /// unusable.
+    /// rows, and `value` is bound to its `?` parameter.
     fn steps(&self, selection: &str, value: i64) -> Rows<BlockSteps> {
         if !self.file.table_exists(None, "block_steps")? {
             return Ok(Vec::new());
         }
 
-        let rows = self.rows(&format!("SELECT steps FROM block_steps {selection}"), [value], |row| {
-            Ok(row.get::<_, String>(0).ok())
-        })?;
         let mut all: Vec<BlockSteps> =
-            rows.iter().flatten().filter_map(|json| serde_json::from_str(json).ok()).collect();
+            self.rows(&format!("SELECT steps FROM block_steps {selection}"), [value], |row| json(row, 0))?;
         for steps in &mut all {
             for name in steps.signers.iter_mut().chain(&mut steps.leader) {
                 *name = harmless(name);
@@ -298,7 +378,7 @@ impl Reader {
         Ok(Earning::of(&epochs))
     }
 
-    fn blocks(&self, epochs: &Range<u64>, most: i64) -> Rows<Block> {
+    pub(super) fn blocks(&self, epochs: &Range<u64>, most: i64) -> Rows<Block> {
         let slots_per_epoch = self.calendar.slots_per_epoch;
         let fee = if self.file.table_exists(None, "fees")? {
             format!(
@@ -325,9 +405,8 @@ impl Reader {
                 steps: None,
             };
 
-            // One unreadable check must not make the node set its whole history aside.
-            let fee = row.get::<_, String>(7).ok().and_then(|json| serde_json::from_str(&json).ok());
-            Ok(Block { forecast, fee: fee.map(Fee::without_guesses) })
+            // An unreadable fee check does not cost the proposal.
+            Ok(Block { forecast, fee: json(row, 7).ok().map(Fee::without_guesses) })
         })
     }
 
@@ -349,17 +428,16 @@ impl Reader {
             return Ok(Vec::new());
         }
         let query = format!(
-            "SELECT fee FROM fees WHERE epoch >= ? AND epoch < ? AND NOT EXISTS (SELECT 1 FROM proposals AS it
-             WHERE it.epoch = fees.epoch AND it.slot = fees.slot % {} AND is_missed) ORDER BY slot DESC",
-            self.calendar.slots_per_epoch
+            "SELECT fee FROM fees WHERE slot >= ? * {slots} AND slot < ? * {slots} AND NOT EXISTS (SELECT 1 FROM proposals AS it
+             WHERE it.epoch = fees.epoch AND it.slot = fees.slot % {slots} AND is_missed) ORDER BY slot DESC",
+            slots = self.calendar.slots_per_epoch
         );
-        let read = |json: String| {
-            let fee: Fee = serde_json::from_str(&json).map_err(|_| FileError::Damaged)?;
+        self.rows(&query, bounds(epochs), |row| {
+            let fee: Fee = json(row, 0)?;
             let leader = fee.leader.as_deref().map(harmless);
             let builder = fee.builder.as_deref().map(harmless);
             Ok(Fee { leader, builder, ..fee }.without_guesses())
-        };
-        self.rows(&query, bounds(epochs), |row| row.get(0))?.into_iter().map(read).collect()
+        })
     }
 
     fn losses(&self, epochs: &Range<u64>, most: i64) -> Rows<Loss> {
@@ -430,7 +508,7 @@ impl Reader {
     }
 
     fn last_year(&self) -> Range<u64> {
-        let first = self.today.back(KEPT_DAYS);
+        let first = Date::at(self.now).back(KEPT_DAYS);
         self.due_of(&(self.calendar.epochs_of(first, first).start..self.due.end))
     }
 
@@ -439,26 +517,49 @@ impl Reader {
         start..epochs.end.min(self.due.end).max(start)
     }
 
-    fn rows<T>(
+    pub(super) fn damaged_rows(&self) -> usize {
+        self.damaged.borrow().len()
+    }
+
+    /// Runs a query, and skips each row that `read` rejects.
+    pub(super) fn rows<T>(
         &self,
         query: &str,
         values: impl Params,
-        read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+        mut read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
     ) -> Rows<T> {
-        Ok(self.file.prepare_cached(query)?.query_map(values, read)?.collect::<Result<_, _>>()?)
+        let mut query = self.file.prepare_cached(query)?;
+        let mut rows = query.query(values)?;
+
+        let mut all = Vec::new();
+        while let Some(row) = rows.next()? {
+            match read(row) {
+                Ok(value) => all.push(value),
+                Err(_) => {
+                    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(format!("{row:?}"));
+                    self.damaged.borrow_mut().insert(hash);
+                }
+            }
+        }
+        Ok(all)
     }
 }
 
-fn bounds(epochs: &Range<u64>) -> [i64; 2] {
+pub(super) fn bounds(epochs: &Range<u64>) -> [i64; 2] {
     [signed(epochs.start), signed(epochs.end)]
 }
 
-fn number(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
+pub(super) fn number(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
     row.get(column).map(i64::cast_unsigned)
 }
 
 fn optional(row: &Row<'_>, column: usize) -> rusqlite::Result<Option<u64>> {
     Ok(row.get::<_, Option<i64>>(column)?.map(i64::cast_unsigned))
+}
+
+pub(super) fn json<T: DeserializeOwned>(row: &Row<'_>, column: usize) -> rusqlite::Result<T> {
+    serde_json::from_str(&row.get::<_, String>(column)?)
+        .map_err(|error| rusqlite::Error::FromSqlConversionFailure(column, Type::Text, error.into()))
 }
 
 fn text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
@@ -467,7 +568,7 @@ fn text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
 
 /// Strips control characters from stored text and truncates it. The file may come from another operator, and must not be able to control a
 /// terminal.
-fn harmless(text: &str) -> String {
+pub(super) fn harmless(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(200).collect()
 }
 

@@ -16,7 +16,7 @@ use super::file::{FileError, connect, create_tables};
 /// earnings, and takes a few megabytes for 100,000 validators.
 const LINE_BYTES: u64 = 256 << 20;
 
-/// The maximum total size of an exported earnings history. A year of history for 100,000 validators is smaller.
+/// The maximum total size of an exported earnings history. Ten years of history for 30,000 validators are smaller.
 const ALL_BYTES: u64 = 16 << 30;
 
 #[derive(Serialize, Deserialize)]
@@ -123,7 +123,9 @@ fn fill(draft: &Path, rows: impl BufRead) -> Result<(), FileError> {
         let table = tables.iter().find(|known| **known == table).ok_or(FileError::Damaged)?;
         let places = vec!["?"; cells.len()].join(", ");
         let values = cells.into_iter().map(Value::from);
-        transaction.execute(&format!("INSERT INTO {table} VALUES ({places})"), params_from_iter(values))?;
+        transaction
+            .prepare_cached(&format!("INSERT INTO {table} VALUES ({places})"))?
+            .execute(params_from_iter(values))?;
     }
 }
 

@@ -58,10 +58,10 @@ impl<W: Write> Csv<W> {
 
     /// Writes the table of days, with one row per day.
     pub fn days(&mut self, report: &Report) -> std::io::Result<()> {
-        self.head(&["date", "known_epochs", "gap_epochs"], &names_of_sums())?;
+        self.head(&["date", "known_epochs", "gap_epochs"], &[&names_of_sums()[..], &["source"]].concat())?;
         for day in &report.days {
             let cells = [text(&day.date), number(day.period.known_epochs), number(day.period.gap_epochs)];
-            self.row(cells.into_iter().chain(sums(day.period.totals)))?;
+            self.row(cells.into_iter().chain(sums(day.period.totals)).chain([text(day.source.name())]))?;
         }
         self.0.flush()
     }
@@ -175,6 +175,20 @@ impl<W: Write> Csv<W> {
                 number(it.signed),
                 number(it.missing_in_losses),
             ])?;
+        }
+        self.0.flush()
+    }
+
+    /// Copies a `table` that [`Csv`] has written for one cluster, and puts the cluster's name in front of each row.
+    pub fn of_cluster(&mut self, name: &str, table: &[u8], with_head: bool) -> std::io::Result<()> {
+        let mut table = csv::Reader::from_reader(table);
+        if with_head {
+            self.0.write_record(["cluster"].into_iter().chain(table.headers()?))?;
+        }
+
+        let name = text(name).written();
+        for row in table.records() {
+            self.0.write_record([name.as_str()].into_iter().chain(&row?))?;
         }
         self.0.flush()
     }

@@ -1,5 +1,6 @@
 //! The accounts of an epoch, and the history across reorganisations, changes of the cluster, damage and a year.
 
+mod exports;
 mod last_day;
 
 use std::collections::{BTreeMap, BTreeSet};

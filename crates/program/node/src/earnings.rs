@@ -5,6 +5,7 @@ mod execution;
 mod fee_check;
 mod query;
 pub(crate) mod rebuild;
+mod summary;
 mod sync_positions;
 #[cfg(test)]
 mod tests;
@@ -14,9 +15,7 @@ use std::sync::Arc;
 
 use beacon::client::RewardSource;
 use block_log::BlockLog;
-use earnings::{
-    Accounts, FileError, HistoryFile, Payments, Progress, Reader, Summary, Validators, attesters,
-};
+use earnings::{Accounts, FileError, HistoryFile, Payments, Progress, Summary, Validators, attesters};
 use eth::{Epoch, Slot};
 pub(crate) use fee_check::FeeCheck;
 use qbft::PeerIndex;
@@ -26,7 +25,7 @@ use store::names;
 
 use crate::Config;
 use crate::chain::ChainClient;
-use crate::chain::pace::{Effort, Pace};
+use crate::chain::pace::{Effort, Pace, Withheld};
 
 /// How many past epochs the earnings collector checks for reorgs and for rewards that it has not fetched yet. Rewards more than two epochs
 /// old need a historical beacon state, so they are fetched only with `--optional-requests all`.
@@ -37,6 +36,7 @@ const TRIES: usize = 3;
 
 const NO_VALIDATOR: &str = "No earnings until a validator is active.";
 const TOO_EARLY: &str = "The first earnings will appear shortly after the current epoch ends.";
+const FILL_GAPS: &str = "fill the gap from another operator's history with `phalanx report --import`";
 const NO_SOURCE: &str = "Earnings tracking is paused because no beacon node is healthy and synced. Spare beacon nodes are never used for this.";
 
 /// An epoch whose earnings are not fully collected yet, with its retry state.
@@ -71,6 +71,8 @@ pub(crate) struct Collector {
     /// A message for the status that explains why an epoch's rewards could not be fully collected. Cleared once the newest epoch is
     /// complete.
     note: Option<String>,
+    /// The first epoch for which `log_new_gaps` has not decided yet whether it is a gap.
+    undecided: Epoch,
 }
 
 impl Collector {
@@ -110,6 +112,7 @@ impl Collector {
             committee: None,
             proven: None,
             note: None,
+            undecided: Epoch(0),
         }
     }
 
@@ -133,8 +136,8 @@ impl Collector {
 
     /// Collects earnings, and never returns.
     ///
-    /// The first time that the history file is corrupt, it is moved aside and an empty one is started. If that happens again, or after any
-    /// other file error, the collector waits one epoch and retries.
+    /// The first time that the history file is corrupt, it is moved aside and a new one takes over the readable days. If that happens
+    /// again, or after any other file error, the collector waits one epoch and retries.
     pub(crate) async fn run(mut self) {
         let mut logged = None;
         let mut has_begun_anew = false;
@@ -148,8 +151,11 @@ impl Collector {
                 && let Ok(aside) = self.on_disk(HistoryFile::set_aside).await
             {
                 has_begun_anew = true;
+                let damaged = aside.clone();
+                let salvaged = self.on_disk(move |file| Ok(file.salvage(&damaged).unwrap_or_default())).await;
                 tracing::warn!(
                     topic = "tracker", file, %error, moved_to = %aside.display(),
+                    recovered_days = salvaged.unwrap_or_default().imported_days, help = FILL_GAPS,
                     "Earnings history is unusable, starting a new one (duties are not affected)"
                 );
                 continue;
@@ -194,17 +200,47 @@ impl Collector {
                 self.unfinished.retain(|other, _| other.0 + CATCH_UP_EPOCHS >= epoch.0);
                 self.add_signatures().await?;
             }
-            let mut has_changed = is_new_epoch;
-            if let Some(wanted) = self.wanted(slot) {
-                has_changed |= self.try_epoch(wanted, &validators).await?;
+            // An epoch that had to wait for the next window could be too old by then.
+            while let Some(wanted) = self.wanted(self.chain.current_slot())
+                && self.try_epoch(wanted, &validators).await?
+            {
+                self.show().await?;
             }
             if is_new_epoch {
                 self.review(epoch).await?;
-            }
-            if has_changed {
                 self.show().await?;
+                self.log_new_gaps(epoch);
             }
         }
+    }
+
+    /// Logs the epochs that have become too old to fetch before they were complete. `explain` logs those that have used up their tries.
+    fn log_new_gaps(&mut self, now: Epoch) {
+        let gaps = self.take_new_gaps(now);
+        if let Some(epoch) = gaps.first() {
+            let (epochs, error) = (gaps.len(), Withheld::OldState);
+            tracing::info!(
+                topic = "tracker", %epoch, epochs, %error, help = FILL_GAPS,
+                "Epoch missing from earnings history (duties are not affected)"
+            );
+        }
+    }
+
+    fn take_new_gaps(&mut self, now: Epoch) -> Vec<Epoch> {
+        let first = self
+            .undecided
+            .max(self.progress.first.unwrap_or(now))
+            .0
+            .max(now.0.saturating_sub(CATCH_UP_EPOCHS));
+        let is_too_old = |epoch: &Epoch| self.pace.allows(*epoch, now) == Err(Withheld::OldState);
+        let mut expired: Vec<Epoch> = (first..now.0).map(Epoch).take_while(is_too_old).collect();
+        self.undecided = Epoch(first + expired.len() as u64);
+
+        expired.retain(|epoch| match self.unfinished.get(epoch) {
+            Some(unfinished) => unfinished.tries < TRIES,
+            None => !self.progress.stored.contains(epoch),
+        });
+        expired
     }
 
     fn validators(&self) -> Validators {
@@ -355,25 +391,17 @@ impl Collector {
         let spec = &self.chain.config.spec;
         let slot = self.chain.current_slot();
         let oldest = Epoch(spec.epoch_of(slot).0.saturating_sub(2 * CATCH_UP_EPOCHS));
-        let now =
-            spec.genesis.genesis_time.saturating_add_signed(self.chain.config.clock.now().0 / 1_000_000_000);
-        let read = move |file: &HistoryFile| {
-            Ok((file.progress(oldest)?, Reader::open(file.path(), now)?.summary()?))
-        };
-        let (progress, summary) = self.on_disk(read).await?;
+        let progress = self.on_disk(move |file| file.progress(oldest)).await?;
+
         let withheld = self.pace.allows(spec.epoch_of(slot), spec.epoch_of(slot)).err();
-        let withheld = withheld.map(|why| format!("Earnings tracking is paused because {why}."));
-        let waiting = if summary.since.is_some() {
-            None
-        } else if progress.first.is_none() {
-            Some(NO_VALIDATOR)
-        } else {
-            Some(TOO_EARLY)
-        };
-        self.chain.config.status.set_earnings(Summary {
-            note: withheld.or(self.note.clone()).or(waiting.map(str::to_owned)),
-            ..summary
-        });
+        let note =
+            withheld.map(|why| format!("Earnings tracking is paused because {why}.")).or(self.note.clone());
+        let waiting = if progress.first.is_none() { NO_VALIDATOR } else { TOO_EARLY };
+        summary::rebuild(&self.chain, &self.file, move |new, _| {
+            note.or_else(|| new.since.is_none().then(|| waiting.to_owned()))
+        })
+        .await?;
+
         for epoch in &progress.incomplete {
             self.unfinished
                 .entry(*epoch)

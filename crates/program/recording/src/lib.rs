@@ -1,7 +1,7 @@
 //! Records the engine's inputs from the last few minutes, so that a missed duty can be explained afterwards.
 //!
 //! ```text
-//!   runtime ── a copy of each input ──► channel ──► writer: one JSON line each, compressed, in two rotating files
+//!   runtime ── a copy of each input ──► channel ──► writer: one JSON line each, compressed, in rotating files
 //!                                                      │
 //!   phalanx replay ◄── a new engine gets the same inputs in the same order ◄──┘
 //! ```
@@ -25,6 +25,7 @@ mod line;
 mod lines;
 mod quota;
 pub mod replay;
+pub mod retention;
 mod schema;
 mod sightings;
 mod signature_mark;

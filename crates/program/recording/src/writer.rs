@@ -25,13 +25,11 @@ use super::FORMAT;
 use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
 use super::quota::{Quotas, WAITING_BYTES};
+use super::retention;
 use super::schema::{BeaconNodes, Bytes, Cluster, Entry, Header, Line};
 
 /// The file size in bytes at which a recording is rotated, regardless of its age.
 const MAX_FILE_BYTES: u64 = 64 << 20;
-
-/// The number of recording files to keep, including the one being written.
-const FILES: usize = 2;
 
 /// How long the writer waits for more inputs to batch up. Waking for each input would take CPU time from the duty that it belongs to.
 const GATHERING: Duration = Duration::from_millis(250);
@@ -215,6 +213,9 @@ impl Writer {
     }
 
     fn run(mut self, mut messages: mpsc::Receiver<Message>, bell: &Receiver<()>) {
+        // The first start finds no directory, and any other failure will show at the first write.
+        let _ = retention::note_start(&self.directory, self.unix_time(self.config.began));
+
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         let mut is_warned = false;
         let mut latest = Time(0);
@@ -292,10 +293,9 @@ impl Writer {
         self.file.take().map_or(Ok(()), |file| file.output.finish().map(drop))
     }
 
-    /// Starts a new recording file, and deletes all but the newest `FILES` files.
+    /// Starts a new recording file, and deletes old ones.
     ///
-    /// If writing the new file fails, the new file is removed. Otherwise it would count towards `FILES`, and a later rotation would delete
-    /// a complete recording in its place.
+    /// If writing the new file fails, the new file is removed. Otherwise a later rotation would delete a complete recording in its place.
     fn begin(&mut self, at: Time, next_job: u64) -> io::Result<Open> {
         fs::create_dir_all(&self.directory)?;
         let path = self.directory.join(format!("{:020}.jsonl.zst", at.0.max(0)));
@@ -304,7 +304,7 @@ impl Writer {
             let _ = fs::remove_file(&path);
         }
         let begun = begun?;
-        self.drop_old()?;
+        retention::drop_old(&self.directory, self.config.spec.genesis.genesis_time, self.unix_time(at))?;
         Ok(begun)
     }
 
@@ -361,10 +361,8 @@ impl Writer {
         Ok(file)
     }
 
-    fn drop_old(&self) -> io::Result<()> {
-        let mut files = recordings(&self.directory)?;
-        let surplus = files.len().saturating_sub(FILES);
-        files.drain(..surplus).try_for_each(fs::remove_file)
+    fn unix_time(&self, at: Time) -> u64 {
+        self.config.spec.genesis.genesis_time.saturating_add_signed(at.0 / 1_000_000_000)
     }
 
     fn remember(&mut self, input: &Line, line: &str) -> io::Result<()> {

@@ -114,8 +114,8 @@ pub trait Operator: Send {
     fn objection(&self, network: &Network) -> Option<String>;
 
     /// Prompts the operator to confirm `definition`, and returns a channel that delivers the decision. If the channel closes without a
-    /// decision, setup stops without accepting or declining.
-    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
+    /// decision, setup stops without accepting or declining. `nicknames` are in operator order, and not part of the definition.
+    fn confirm(&mut self, definition: &Definition, nicknames: Vec<String>) -> oneshot::Receiver<bool>;
 }
 
 /// Formats operators as a list for use in a sentence. If none has a nickname, the result is like "operators 1, 2 and 3".

@@ -23,7 +23,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         let numbers = numbers(&pending_changes.lock, &entries);
         let all: Vec<Value> =
             entries.iter().map(|entry| in_json(&pending_changes, entry, numbers.get(&entry.id))).collect();
-        terminal::say(&serde_json::to_string_pretty(&all)?)?;
+        crate::json::set_verbatim(serde_json::to_string_pretty(&all)?);
     } else {
         let none = "No suggested changes for the current cluster lock. Create one with `phalanx suggest`.";
         terminal::say(&if entries.is_empty() {

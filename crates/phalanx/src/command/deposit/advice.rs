@@ -125,6 +125,22 @@ pub(in crate::command) fn advice_text(
     Ok(with_lido_warning(&lock.definition, lines.join("\n")))
 }
 
+/// Returns the cautions that the instructions for a payment contain.
+pub(super) fn cautions(
+    advice: &Advice,
+    lock: &Lock,
+    nodes: &[NodeState],
+    problems: &[String],
+) -> anyhow::Result<Vec<String>> {
+    if !advice.needs_payment() {
+        return Ok(Vec::new());
+    }
+
+    let split = Split::of(advice, lock);
+    let problems = Vec::from_iter(problems_text(problems));
+    Ok([burned_stakes(advice, lock)?, stranded(&split), unreported_nodes(nodes, &split), problems].concat())
+}
+
 fn stranded(split: &Split) -> Vec<String> {
     let line = |key| {
         format!(
@@ -140,21 +156,13 @@ fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String
     if split.to_upload == 0 {
         return Ok(Vec::new());
     }
-    if split.own.amounts != [cluster::FULL_DEPOSIT] {
-        return Ok(vec![no_file_for_lido(split)]);
-    }
+    let Some(file) = provide_lido_file(split, lock, data)? else { return Ok(vec![no_file_for_lido(split)]) };
 
-    // In a mixed cluster, the file for Lido must never take a path that was named for a payment.
-    let mut remaining = data.join(names::REMAINING_DEPOSITS);
-    if !lido::withdrawal_addresses(&lock.definition).all(lido::is_vault) {
-        remaining.push(LIDO_DIRECTORY);
-    }
-    let place = provide_files(&split.uploads, lock, data, remaining)?;
     let mut lines = vec![format!(
         "\nThe cluster is ready for Lido to fund {}. If nobody has done so yet, one operator should upload this file to Lido:\n  \
          {}\nThen keep the nodes running until the keys reach the front of Lido's queue.",
         cluster::words::count(split.to_upload, "validator"),
-        place.join(cluster::deposit_file_name(cluster::FULL_DEPOSIT)).display()
+        file.display()
     )];
     if lock.definition.compounding {
         lines.push(
@@ -163,6 +171,26 @@ fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String
         );
     }
     Ok(lines)
+}
+
+/// Returns the file to upload to Lido, or `None` if no validator needs one or the cluster lock has no deposits that Lido accepts.
+pub(super) fn provide_lido_file(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Option<PathBuf>> {
+    if split.to_upload == 0 || split.own.amounts != [cluster::FULL_DEPOSIT] {
+        return Ok(None);
+    }
+
+    // In a mixed cluster, the file for Lido must never take a path that was named for a payment.
+    let mut remaining = data.join(names::REMAINING_DEPOSITS);
+    if !lido::withdrawal_addresses(&lock.definition).all(lido::is_vault) {
+        remaining.push(LIDO_DIRECTORY);
+    }
+    let place = provide_files(&split.uploads, lock, data, remaining)?;
+    Ok(Some(place.join(cluster::deposit_file_name(cluster::FULL_DEPOSIT))))
+}
+
+/// Returns the directory with the files for the deposits in `advice`.
+pub(super) fn provide_own_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<PathBuf> {
+    provide_files(&advice.deposits, lock, data, data.join(names::REMAINING_DEPOSITS))
 }
 
 fn no_file_for_lido(split: &Split) -> String {
@@ -335,7 +363,7 @@ fn top_ups(advice: &Advice) -> Vec<String> {
 }
 
 fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> anyhow::Result<Vec<String>> {
-    let place = provide_files(&advice.deposits, lock, data, data.join(names::REMAINING_DEPOSITS))?;
+    let place = provide_own_files(advice, lock, data)?;
     let count = advice.unpaid.len();
     let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
     let network = lock.definition.network().map_or_else(|| "this network".into(), |network| network.name);

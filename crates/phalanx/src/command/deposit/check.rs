@@ -9,10 +9,11 @@ use store::lock_rotation::LockRotation;
 
 use super::advice::{self, Reader};
 use super::lido::Split;
+use super::result::Checked;
 use crate::arguments::DepositCheck;
 use crate::command::lido::Payouts;
 use crate::environment::runtime;
-use crate::terminal;
+use crate::{json, terminal};
 
 /// Prints which deposits to make. For Lido validators, which Lido funds, it prints which keys to upload to Lido instead. Exits with a
 /// failure code if there is nothing to deposit or upload, or if it is not safe to do so yet.
@@ -25,16 +26,14 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &arguments.node.overrides()).warnings());
     let next = LockRotation::of(&arguments.node.data()).next_lock()?;
     if next.as_ref().is_some_and(|next| !lock.removed_by(&next.lock).is_empty()) {
-        terminal::say(
+        return wait_for_change(
             "Do not deposit yet: validators are being removed from this cluster. `phalanx status` shows when. Check again then.",
-        )?;
-        return Ok(ExitCode::FAILURE);
+        );
     }
     if next.is_some_and(|next| next.lock.validators.len() > lock.validators.len()) {
-        terminal::say(
+        return wait_for_change(
             "Do not deposit yet: this node has not loaded the new validators. `phalanx status` shows when it will. Check again then.",
-        )?;
-        return Ok(ExitCode::FAILURE);
+        );
     }
     let runtime = runtime()?;
     let address = arguments.running.monitoring_address;
@@ -44,36 +43,60 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         why: "another program is listening on that address".to_owned(),
     };
     let operators: Vec<String> = status.operators().iter().map(|name| terminal::one_line(name)).collect();
-    let say = |text: &str| terminal::say(&diagnosis::with_nicknames(text, &operators));
+    let with_nicknames = |text: &str| diagnosis::with_nicknames(text, &operators);
+    let say = |text: &str| terminal::say(&with_nicknames(text));
     let view = ClusterView::of(status).ok_or_else(no_node)?;
     if let Some((operators, time)) = view.switching() {
-        say(&format!(
+        let text = format!(
             "Do not deposit yet: the nodes are restarting one at a time to load the new validators.\nStill to restart: {}.\nCheck \
              again after {}.",
             setup::joining::listed(&operators),
             cluster::utc_time(time)
-        ))?;
-        return Ok(ExitCode::FAILURE);
+        );
+        return wait_for_change(&with_nicknames(&text));
     }
     let chain = runtime
         .block_on(terminal::waiting_for_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);
-    let withheld = advice::backups_first(&advised, &nodes, &view.with_backup(&lock, Some(false)));
-    if let Some(text) = withheld
+
+    let lacking = view.with_backup(&lock, Some(false));
+    if let Some(text) = advice::backups_first(&advised, &nodes, &lacking)
         && !arguments.without_backups
     {
         say(&advice::with_lido_warning(&lock.definition, text))?;
+        json::set_result(Checked::backups_first(&lacking));
         return Ok(ExitCode::FAILURE);
     }
+
     let text = match &advised {
         Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Requester, data)?,
         Err(blocker) => advice::blocker_text(blocker, &lock, &nodes, &chain.problems),
     };
-    say(&(advice::unreported_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
+    let unreported = advice::unreported_backups(&advised, &view.with_backup(&lock, None));
+    say(&format!("{unreported}{text}"))?;
+
+    if json::is_wanted() {
+        unreported.lines().for_each(json::add_warning);
+        json::set_result(match &advised {
+            Ok(advice) => {
+                advice::cautions(advice, &lock, &nodes, &chain.problems)?
+                    .iter()
+                    .for_each(|caution| json::add_warning(caution));
+                Checked::advised(advice, &lock, data)?
+            }
+            Err(blocker) => Checked::blocked(blocker),
+        });
+    }
     Ok(if advised.is_ok_and(|advice| Split::of(&advice, &lock).has_next_step()) {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
+}
+
+fn wait_for_change(text: &str) -> anyhow::Result<ExitCode> {
+    terminal::say(text)?;
+    json::set_result(Checked::change_in_progress());
+    Ok(ExitCode::FAILURE)
 }

@@ -78,7 +78,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         match runtime.block_on(fetch_exits(arguments.running.monitoring_address)) {
             Ok(known) => exits = known,
             Err(error) => {
-                eprintln!("warning: cannot show who has signed unless the node is running: {error}")
+                terminal::warning(&format!("cannot show who has signed unless the node is running: {error}"))
             }
         }
     }
@@ -115,7 +115,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     };
     let rows: Vec<Row> = summaries(&lock, &facts, |_| Address::default()).into_iter().map(row).collect();
     if arguments.json {
-        terminal::say(&serde_json::to_string_pretty(&rows)?)?;
+        crate::json::set_verbatim(serde_json::to_string_pretty(&rows)?);
     } else {
         let status: diagnosis::NodeStatus = runtime
             .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))

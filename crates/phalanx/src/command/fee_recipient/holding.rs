@@ -38,7 +38,9 @@ impl Holding {
 
     /// Prints a warning for each ignored entry in the file of fee recipient and gas limit overrides.
     pub(super) fn warn(&self) {
-        self.problems.iter().for_each(|problem| eprintln!("warning: {}: {problem}", self.file.display()));
+        self.problems
+            .iter()
+            .for_each(|problem| crate::terminal::warning(&format!("{}: {problem}", self.file.display())));
     }
 
     /// Looks up the builder registration that is currently in effect for a validator. The argument only supplies the validator's public

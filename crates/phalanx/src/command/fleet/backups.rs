@@ -4,18 +4,20 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Output};
+use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
-use cluster::utc_time;
+use cluster::words::count;
+use cluster::{OperatorName, utc_time};
 use custody::Passphrase;
 use error_help::Explanation;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use setup::backup::{self, Sealed};
 use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
-use super::fronts::{self, failure, said};
+use super::fronts;
 use super::membership;
 use super::rows::{self, Level, Row};
 use crate::arguments::FleetFlags;
@@ -69,8 +71,8 @@ pub(super) fn backup(
     let rows = fronts::each(flags, 1, |member| {
         let own = place.join(&member.name);
         fs::create_dir_all(&own).with_context(|| format!("cannot create directory {}", own.display()))?;
-        let words = ["backup".into(), "--password-file=/dev/stdin".into(), own.into()];
-        first_line(&fronts::run_at(member, &words, passphrase.expose())?)
+        let words = ["backup".into(), "--password-file=/dev/stdin".into(), own.into_os_string()];
+        row_of(fronts::json_at(member, &words, passphrase.expose())?)
     })?;
     let code = rows::show(rows, flags.json)?;
     let file =
@@ -84,14 +86,34 @@ pub(super) fn backup(
     Ok(code)
 }
 
-/// Builds one node's row in the results table from the output of the command run for that node. The row shows the first line of standard
-/// output, and any warnings. Fails if the command failed.
-fn first_line(output: &Output) -> anyhow::Result<Row> {
-    ensure!(output.status.success(), failure(output));
-    let text = String::from_utf8_lossy(&output.stdout);
-    let warnings = said(output, "warning: ");
+/// Builds one node's row from the result of its `backup --json` or `restore --json`.
+fn row_of(details: Value) -> anyhow::Result<Row> {
+    #[derive(Deserialize)]
+    struct Common {
+        operator: usize,
+        validators: usize,
+        #[serde(flatten)]
+        done: Done,
+        #[serde(default)]
+        warnings: Vec<String>,
+    }
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Done {
+        Backup { file: String },
+        Restore { data_dir: String, made_at: u64 },
+    }
+
+    let Common { operator, validators, done, warnings } = Common::deserialize(&details)?;
+    let node = format!("{} with {}", OperatorName::at(operator), count(validators, "validator"));
+    let text = match done {
+        Done::Backup { file } => format!("Backed up {node} to {file}"),
+        Done::Restore { data_dir, made_at } => {
+            format!("Restored {node} to {data_dir} from the backup made at {}", utc_time(made_at))
+        }
+    };
     let level = if warnings.is_empty() { Level::Good } else { Level::Poor };
-    Ok(Row::new(level, text.lines().next().unwrap_or_default().trim_end_matches('.'), warnings))
+    Ok(Row { details, ..Row::new(level, text, warnings) })
 }
 
 fn write_fleet_file(fleet: &Fleet, place: &Path, passphrase: &Passphrase) -> anyhow::Result<PathBuf> {
@@ -299,8 +321,8 @@ fn restore_node(
         Row::new(Level::Good, "Skipped: node already exists", Vec::new())
     } else {
         let file = std::path::absolute(file.context("no backup found for this cluster")?)?;
-        let words = ["restore".into(), "--password-file=/dev/stdin".into(), file.into()];
-        first_line(&fronts::run_at(member, &words, passphrase.expose())?)?
+        let words = ["restore".into(), "--password-file=/dev/stdin".into(), file.into_os_string()];
+        row_of(fronts::json_at(member, &words, passphrase.expose())?)?
     };
     fleet.admit_preferring(&member.name, previous)?;
     if let Some(warning) = membership::shared_port(fleet, member)? {

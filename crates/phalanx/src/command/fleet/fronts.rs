@@ -1,26 +1,29 @@
 //! Implements `phalanx fleet check` and `phalanx fleet report`, with helpers that run a command for each node in a fleet (a directory of
 //! many nodes). Each node's command runs in a separate process, so one damaged data directory does not affect the other nodes.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
 use cluster::words::{count, eth_cut};
-use earnings::Date;
+use earnings::Csv;
 use error_help::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::rows::{self, Cause, Level, Row};
 use super::status;
-use crate::arguments::FleetFlags;
+use crate::arguments::{FleetChoice, FleetFlags, Period, ReportTable};
 use crate::command::changes::nicknames::Nicknames;
 use crate::fleet::{Fleet, Member};
+use crate::json::{Failure, Remarks};
 use crate::settings::fleet::OF_ONE_NODE;
+use crate::terminal::one_line;
 
 /// How many nodes are checked concurrently. A check mostly waits for responses.
 const CHECKS_AT_ONCE: usize = 8;
@@ -70,7 +73,7 @@ pub(super) fn at_once<C: Sync, T: Send>(
 
 /// Runs `phalanx` as a child process on one node's data directory, with the arguments `words` and with `input` on stdin. A non-zero exit
 /// status is not an error, so the caller must check it.
-pub(super) fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
+fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
     run_with(member, words, input, None, |_| {})
 }
 
@@ -118,34 +121,41 @@ pub(super) fn run_with(
     })
 }
 
-/// Returns the stderr lines that start with `word`, in lower or upper case, with that prefix removed.
-pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
-    let capitals = word.to_uppercase();
+/// Returns the error of a command that has no `--json`, from its standard error.
+pub(super) fn failure_in_text(output: &Output) -> anyhow::Error {
     let text = String::from_utf8_lossy(&output.stderr);
-    let lines = text.lines().filter_map(|line| line.strip_prefix(word).or(line.strip_prefix(&capitals)));
-    lines.map(str::to_owned).collect()
+    let labelled = |label: &'static str| text.lines().filter_map(move |line| line.strip_prefix(label));
+    let Some(cause) = labelled("error: ").next_back() else { return ended(output) };
+    labelled("help: ").fold(Explanation::new(cause), Explanation::help).into()
 }
 
+/// Returns the error of a command that ran with `--json`.
 pub(super) fn failure(output: &Output) -> anyhow::Error {
-    let Some(cause) = said(output, "error: ").pop() else {
-        return anyhow::anyhow!("the command failed ({})", output.status);
-    };
-    said(output, "help: ").into_iter().fold(Explanation::new(cause), Explanation::help).into()
+    match serde_json::from_slice(&output.stdout) {
+        Ok(Remarks { error: Some(Failure { message, help, .. }), .. }) => {
+            help.into_iter().fold(Explanation::new(message), Explanation::help).into()
+        }
+        _ => ended(output),
+    }
 }
 
-/// Runs `phalanx` with the arguments `words` and `--json`, on the data directory of the node `member`. Returns the parsed output and any
-/// warnings.
-fn json_at(member: &Member, words: &[String]) -> anyhow::Result<(Value, Vec<String>)> {
+fn ended(output: &Output) -> anyhow::Error {
+    anyhow::anyhow!("the command failed ({})", output.status)
+}
+
+/// Runs `phalanx` with the arguments `words` and `--json` on the node's data directory, and returns its result.
+pub(super) fn json_at(member: &Member, words: &[impl AsRef<OsStr>], input: &str) -> anyhow::Result<Value> {
     let words: Vec<OsString> = words.iter().map(OsString::from).chain(["--json".into()]).collect();
-    let output = run_at(member, &words, "")?;
-    let json = serde_json::from_slice(&output.stdout).map_err(|_| failure(&output))?;
-    Ok((json, said(&output, "warning: ")))
+    let output = run_at(member, &words, input)?;
+
+    let json = serde_json::from_slice::<Value>(&output.stdout).ok();
+    json.filter(|json| json.get("error").is_none()).ok_or_else(|| failure(&output))
 }
 
 pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     let operators = status::nicknames(&flags.choice)?;
     let rows = each(flags, CHECKS_AT_ONCE, |member| {
-        let (details, of_settings) = json_at(member, &["check".to_owned()])?;
+        let details = json_at(member, &["check"], "")?;
         let nicknames = operators.get(&member.name).cloned().unwrap_or_default();
         let graded = |verdict: &str| -> Vec<Cause> {
             let findings =
@@ -153,9 +163,7 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
             findings.map(|finding| cause_of(finding, member, &nicknames)).collect()
         };
         let faults = graded("wrong");
-        // A misspelt setting is a warning of the command, and no finding.
-        let mut warnings: Vec<Cause> = of_settings.into_iter().map(Cause::from).collect();
-        warnings.extend(graded("poor"));
+        let warnings = graded("poor");
         let (level, text) = match (faults.len(), count(warnings.len(), "warning")) {
             (0, _) if warnings.is_empty() => (Level::Good, "All checks passed".to_owned()),
             (0, warnings) => (Level::Poor, format!("{warnings}, no failures")),
@@ -178,12 +186,55 @@ fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
     }
 }
 
-pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -> anyhow::Result<ExitCode> {
-    let days =
-        [("from", from), ("to", to)].into_iter().filter_map(|(flag, day)| Some(format!("--{flag}={}", day?)));
-    let words: Vec<String> = ["report".to_owned()].into_iter().chain(days).collect();
+/// Returns the arguments of `phalanx report` with fixed dates, so that all clusters cover the same days even at midnight.
+fn report_words(period: &Period) -> anyhow::Result<Vec<OsString>> {
+    let (first, last) = period.dates()?;
+    Ok(vec!["report".into(), format!("--from={first}").into(), format!("--to={last}").into()])
+}
+
+/// Prints one CSV table with the rows of all clusters. A cluster that fails is left out, and makes the exit code 1.
+pub(super) fn report_csv(
+    choice: &FleetChoice,
+    period: &Period,
+    table: ReportTable,
+) -> anyhow::Result<ExitCode> {
+    let mut words = report_words(period)?;
+    words.extend(table.to_possible_value().map(|table| format!("--csv={}", table.get_name()).into()));
+
+    let fleet = Fleet::open(&choice.fleet_dir)?;
+    let rejections = rows::rejections(&fleet.members(&[])?);
+    let table_of = |member: &Member| {
+        if let Some(rejection) = rejections.get(&member.name) {
+            anyhow::bail!("{}", rejection.why);
+        }
+        let output = run_at(member, &words, "")?;
+        for line in String::from_utf8_lossy(&output.stderr).lines() {
+            eprintln!("{}: {line}", one_line(&member.name));
+        }
+        ensure!(output.status.success(), ended(&output));
+        Ok(output.stdout)
+    };
+
+    let mut csv = Csv::new(std::io::stdout().lock());
+    let (mut code, mut lacks_head) = (ExitCode::SUCCESS, true);
+    for member in fleet.members(&choice.clusters)? {
+        match table_of(&member) {
+            Ok(table) => csv
+                .of_cluster(&member.name, &table, std::mem::take(&mut lacks_head))
+                .context("cannot write the report")?,
+            Err(error) => {
+                crate::errors::print(&error.context(format!("the table lacks {}", member.name)));
+                code = ExitCode::FAILURE;
+            }
+        }
+    }
+    Ok(code)
+}
+
+pub(super) fn report(flags: &FleetFlags, period: &Period) -> anyhow::Result<ExitCode> {
+    let words = report_words(period)?;
     let rows = each(flags, 2, |member| {
-        let (details, _warnings) = json_at(member, &words)?;
+        let details = json_at(member, &words, "")?;
         let sums = Sums::in_report(&details).context("the report contains no totals")?;
         let (level, text) = match sums.share() {
             None => (Level::Poor, "No data for this period".to_owned()),

@@ -105,7 +105,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
             if output.status.success() && has_node(&&(*name).to_owned()) {
                 Ok(())
             } else {
-                Err(fronts::failure(&output))
+                Err(fronts::failure_in_text(&output))
             }
         };
         let row = match made.and_then(has_keys) {
@@ -131,7 +131,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
 /// Prints a cluster's parameters from the `output` of `phalanx up`. Returns the cluster's verification code (the "number"), a fingerprint
 /// that the operators compare. Returns `None` if the operator has already confirmed this cluster.
 fn params_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
-    ensure!(output.status.success(), fronts::failure(output));
+    ensure!(output.status.success(), fronts::failure_in_text(output));
     let said = String::from_utf8_lossy(&output.stdout);
     let Some((params, number)) = said.rsplit_once(until::NUMBER) else { return Ok(None) };
     terminal::say(&format!(

@@ -91,7 +91,7 @@ fn may_stop(
 /// Checks that the node would start, by running `phalanx config check`. If this process is root, the check runs as the owner of the node's
 /// directory. As root, it would not notice files that the node cannot read.
 fn try_start(member: &Member) -> anyhow::Result<()> {
-    let mut command = fronts::command_at(member, &["config".into(), "check".into()])?;
+    let mut command = fronts::command_at(member, &["config".into(), "check".into(), "--json".into()])?;
     let directory = member.directory.metadata().context("cannot read the node's data directory")?;
     if node::process::is_root() {
         command.uid(directory.uid()).gid(directory.gid());

@@ -156,7 +156,7 @@ pub(super) fn show_with_total(
         if let Some(total) = total {
             all["total"] = total.json;
         }
-        terminal::say(&serde_json::to_string_pretty(&all)?)?;
+        crate::json::set_result(all);
     } else {
         terminal::say(&page(&rows, &shared))?;
         if let Some(total) = total

@@ -86,7 +86,7 @@ pub(super) fn list(node: &NodeFiles, json: bool) -> anyhow::Result<ExitCode> {
             let (last_epoch, directory) = (shares.last_epoch(), shares.directory.as_path());
             listed.extend(validators.iter().map(|&public_key| Listed { public_key, last_epoch, directory }));
         }
-        terminal::say(&serde_json::to_string_pretty(&listed)?)?;
+        crate::json::set_verbatim(serde_json::to_string_pretty(&listed)?);
         return Ok(ExitCode::SUCCESS);
     }
 

@@ -6,6 +6,7 @@ use duty::{Duty, DutyKind, DutyReport, EngineEvent, Output, Reason};
 use eth::Slot;
 use qbft::PeerIndex;
 use recording::replay::Step;
+use serde::Serialize;
 use slashing::Rejection;
 
 /// The missed duties found so far in a replay, grouped by the reason for the miss. If the slashing DB refused to allow signing, they are
@@ -13,7 +14,26 @@ use slashing::Rejection;
 #[derive(Default)]
 pub(super) struct Causes {
     groups: BTreeMap<(Reason, Option<&'static str>), Group>,
-    unrecorded: u64,
+    /// The only duty to look at, if any.
+    only: Option<Duty>,
+    pub(super) unrecorded: u64,
+}
+
+/// One cause of missed duties, as `--json` lists it.
+#[derive(Serialize)]
+pub(super) struct Cause {
+    reason: &'static str,
+    stopped_at: &'static str,
+    /// The slashing DB's error code.
+    rejection: Option<&'static str>,
+    text: &'static str,
+    /// The number of missed duties by kind.
+    duties: BTreeMap<&'static str, usize>,
+    first_slot: u64,
+    last_slot: u64,
+    /// The argument of `--duty` for the latest one.
+    last_duty: String,
+    missing_operators: Vec<u8>,
 }
 
 struct Group {
@@ -25,10 +45,16 @@ struct Group {
 }
 
 impl Causes {
+    pub(super) fn new(only: Option<Duty>) -> Causes {
+        Causes { only, ..Causes::default() }
+    }
+
     pub(super) fn note(&mut self, step: &Step<'_>) {
         self.unrecorded += step.lost;
         for output in step.outputs {
-            if let Output::Event(EngineEvent::Over(report)) = output {
+            if let Output::Event(EngineEvent::Over(report)) = output
+                && self.only.is_none_or(|duty| duty == report.duty)
+            {
                 self.add(&step.as_logged(report));
             }
         }
@@ -49,6 +75,26 @@ impl Causes {
         }
         *group.by_kind.entry(duty.kind).or_default() += 1;
         group.absent.retain(|peer| absent.contains(peer));
+    }
+
+    /// Returns the causes. That of the most recent miss comes last.
+    pub(super) fn list(&self) -> Vec<Cause> {
+        let mut causes = Vec::new();
+        for ((reason, rejection), group) in &self.groups {
+            causes.push(Cause {
+                reason: reason.code(),
+                stopped_at: reason.step().name(),
+                rejection: *rejection,
+                text: reason.text(),
+                duties: group.by_kind.iter().map(|(kind, number)| (kind.name(), *number)).collect(),
+                first_slot: group.first.0,
+                last_slot: group.latest.slot.0,
+                last_duty: group.latest.to_string(),
+                missing_operators: group.absent.iter().map(|peer| peer.0).collect(),
+            });
+        }
+        causes.sort_by_key(|cause| cause.last_slot);
+        causes
     }
 
     /// Returns one paragraph per cause of missed duties, with the affected duties and slots, the reason, and the peers that did not sign.
@@ -117,6 +163,14 @@ mod tests {
                  one.",
                 Reason::PartialsMissing.text()
             )]
+        );
+        assert_eq!(
+            serde_json::json!(causes.list()),
+            serde_json::json!([{
+                "reason": "partials_missing", "stopped_at": "exchange", "rejection": null, "text": Reason::PartialsMissing.text(),
+                "duties": { "attester": 488, "proposer": 1 }, "first_slot": 10, "last_slot": 498, "last_duty": "498/attester",
+                "missing_operators": [2, 3],
+            }])
         );
     }
 }

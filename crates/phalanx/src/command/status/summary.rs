@@ -63,7 +63,11 @@ pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str
 /// Returns the start of the node's current slot, in Unix seconds. Use this instead of the local clock, because the node may run on another
 /// machine with a different time.
 fn now(status: &NodeStatus) -> u64 {
-    status.genesis_time.saturating_add(status.slot.0.saturating_mul(status.slot_ms) / 1_000)
+    time_of(status.slot, status)
+}
+
+fn time_of(slot: Slot, status: &NodeStatus) -> u64 {
+    status.genesis_time.saturating_add(slot.0.saturating_mul(status.slot_ms) / 1_000)
 }
 
 fn problem(Problem { severity, cause, consequence, since_s, help, .. }: &Problem, now: u64) -> String {
@@ -119,8 +123,12 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     if done < due {
         recent.push(format!("{done} of {}", count(due, "block")));
     }
-    rows.push(("Last epochs", recent.join(", ")));
+    // An idle cluster's last duties can be months old.
+    if verdict.state != ClusterState::Idle {
+        rows.push(("Last epochs", recent.join(", ")));
+    }
     rows.extend(last_day.map(|text| ("Last 24 h", text)));
+    rows.extend(figures.earnings.as_ref().and_then(|earnings| missed_blocks(&earnings.last_day, status)));
 
     if verdict.state != ClusterState::Idle || status.next.attestation.is_some() {
         rows.push(("Next duty", next_duties(status)));
@@ -132,6 +140,7 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
         rows.push(("Changes", format!("{open} pending, see `phalanx changes`")));
     }
     rows.push(("Gloas fork", verdict.gloas_text.clone()));
+    rows.extend(verdict.gloas_help.clone().map(|help| ("", help)));
 
     rows.retain(|(_, text)| !text.is_empty());
     rows
@@ -175,6 +184,20 @@ fn last_day(Earnings { until, last_day: day }: &Earnings, status: &NodeStatus) -
         text += &format!(" (as of {})", time_text(until, now(status)));
     }
     Some(text)
+}
+
+fn missed_blocks(day: &LastDay, status: &NodeStatus) -> Option<(&'static str, String)> {
+    let slot = *day.missed_blocks.first()?;
+    let time = time_text(time_of(Slot(slot), status), now(status));
+
+    let which = match day.missed_blocks.len() {
+        1 => String::new(),
+        blocks => format!("{blocks} in the last 24 h, the latest in "),
+    };
+    Some((
+        "Missed block",
+        format!("{which}slot {slot} at {time}, see `phalanx replay --duty {slot}/proposer`"),
+    ))
 }
 
 /// Formats `part / all` as a percentage, rounded down so that only a perfect result shows as `100%`.
@@ -297,6 +320,24 @@ mod tests {
             json!({ "verdict": { "troubles": [problem] }, "peers": [{ "name": "a\nb", "is_me": true }] }),
         );
         assert!(screen.contains("it\\nwaits") && screen.contains("a\\nb (you)"), "{screen}");
+    }
+
+    #[test]
+    fn a_block_missed_in_the_last_day_and_a_doubt_about_the_fork_have_their_rows() {
+        let screen = |missed: &[u64]| {
+            let verdict = json!({ "gloas_text": "not verified", "gloas_help": "Why. What to do." });
+            screen(
+                json!({ "slot": "3000", "slot_ms": 12_000, "verdict": verdict, "earnings": { "last_day": { "missed_blocks": missed } } }),
+            )
+        };
+
+        assert!(screen(&[]).contains("\nGloas fork    not verified\n              Why. What to do.\n"));
+        assert!(!screen(&[]).contains("Missed block"));
+        assert!(
+            screen(&[600])
+                .contains("Missed block  slot 600 at 02:00 UTC, see `phalanx replay --duty 600/proposer`\n")
+        );
+        assert!(screen(&[600, 7]).contains("Missed block  2 in the last 24 h, the latest in slot 600 at"));
     }
 
     #[test]

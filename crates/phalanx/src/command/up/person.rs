@@ -162,7 +162,7 @@ impl Operator for Person {
         self.machine.objection(network)
     }
 
-    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
+    fn confirm(&mut self, definition: &Definition, nicknames: Vec<String>) -> oneshot::Receiver<bool> {
         let (decision, receiver) = oneshot::channel();
         let definition = definition.clone();
         let consent = self.consent.clone();
@@ -173,7 +173,8 @@ impl Operator for Person {
         std::thread::spawn(move || {
             let number = fingerprint(&definition.definition_hash);
             let written = place.write_definition(&definition);
-            let shown = written.and_then(|()| terminal::say(&text::agreement(&definition, &number, me)));
+            let shown =
+                written.and_then(|()| terminal::say(&text::agreement(&definition, &nicknames, &number, me)));
             let decided = match shown {
                 Ok(()) => decide(&consent, &[&params_hash, &definition.definition_hash.to_string(), &number]),
                 Err(error) => {

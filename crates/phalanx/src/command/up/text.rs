@@ -142,12 +142,17 @@ pub(super) fn network(definition: &Definition) -> String {
 }
 
 /// Formats the confirmation screen: the cluster definition that the operators are about to agree on, and the verification code (`number`).
-pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String {
-    let kind = if definition.compounding { ", compounding" } else { "" };
+pub(super) fn agreement(definition: &Definition, nicknames: &[String], number: &str, me: u8) -> String {
+    let credentials = match definition.compounding {
+        true => "0x02, compounding: rewards are added to the stake",
+        false => "0x01: rewards are withdrawn automatically",
+    };
     let row = |what: &str, value: String| format!("  {what:<12}{value}");
     let names = net::peers::names(&definition.nodes().unwrap_or_default(), &[]);
     let operators = (0..=u8::MAX).zip(&names).map(|(position, name)| {
-        format!("{}{}", OperatorName::at(position).peer_name(name), if position == me { ": you" } else { "" })
+        let nickname = nicknames.get(usize::from(position)).map_or("", String::as_str);
+        let operator = OperatorName::at(position).nickname(nickname).peer_name(name);
+        format!("{operator}{}", if position == me { ": you" } else { "" })
     });
     let mut lines = vec![
         "All operators have joined. No keys have been generated yet.\n".to_owned(),
@@ -155,7 +160,8 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         row("nodes", format!("{} ({} needed to sign)", definition.operators.len(), definition.threshold)),
         row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
         row("operators", operators.collect::<Vec<_>>().join(&format!("\n{}", row("", String::new())))),
-        row("validators", format!("{}{kind}", definition.validator_count)),
+        row("validators", definition.validator_count.to_string()),
+        row("credentials", credentials.to_owned()),
         row("deposit", format!("{} per validator\n", payments(definition))),
         recipients(definition),
     ];
@@ -163,8 +169,8 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
     lines.extend(lido::deposit_warning(lido::withdrawal_addresses(definition)).map(str::to_owned));
     lines.push(format!("\n{END_OF_BLS}"));
     lines.push(format!(
-        "\nThis verification code covers the configuration above and every node's key. Compare it with the other\noperators by phone \
-         or in person, not over the channel that carried the invitation:\n\n    {number}\n\nYou are {}.",
+        "\nThis verification code covers the configuration above and every node's key, but not the nicknames. Compare it with\nthe other \
+         operators by phone or in person, not over the channel that carried the invitation:\n\n    {number}\n\nYou are {}.",
         OperatorName::at(me)
     ));
     lines.join("\n")
@@ -223,7 +229,9 @@ mod tests {
         };
         let definition = cluster::new_definition(&options, &nodes, &mut |bytes: &mut [u8]| bytes.fill(1))
             .expect("good options");
-        let expected = "  deposit     1 ETH, then 31 ETH per validator
+        let expected = "  validators  200
+  credentials 0x01: rewards are withdrawn automatically
+  deposit     1 ETH, then 31 ETH per validator
 
 Fee recipients:
   0x3333333333333333333333333333333333333333  199 validators
@@ -239,11 +247,11 @@ path yet, so these validators may have to exit then. Only a validator's withdraw
 be able to register a new key for it.
 
 This verification code covers the configuration above";
-        let screen = agreement(&definition, "12345", 1);
+        let screen = agreement(&definition, &["anna\n): you".to_owned()], "12345", 1);
         assert!(screen.contains(expected), "{screen}");
         let names = net::peers::names(&definition.nodes().expect("good records"), &[]);
         let operators = format!(
-            "  operators   operator 0 ({})\n              operator 1 ({}): you\n",
+            "  operators   operator 0 (anna you, {})\n              operator 1 ({}): you\n",
             names[0], names[1]
         );
         assert!(screen.contains(&operators), "{screen}");

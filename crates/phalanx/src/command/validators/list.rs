@@ -45,7 +45,8 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
             entry
         };
         let validators: Vec<_> = summaries.iter().map(entry).collect();
-        terminal::say(&serde_json::to_string_pretty(&json!({ "validators": validators, "notes": notes }))?)
+        crate::json::set_result(json!({ "validators": validators, "notes": notes }));
+        Ok(())
     } else {
         terminal::say(&[table(&facts, &summaries), notes].concat().join("\n"))
     }

@@ -64,8 +64,8 @@ pub(super) fn print(
     let launchpad = lock.definition.network().and_then(|network| network.launchpad());
     let launchpad = launchpad.map(|site| format!("{site}/validator-actions"));
     if arguments.json {
-        let all = json!({ "transactions": unsigned, "notes": notes, "launchpad": launchpad });
-        return terminal::say(&serde_json::to_string_pretty(&all)?);
+        crate::json::set_result(json!({ "transactions": unsigned, "notes": notes, "launchpad": launchpad }));
+        return Ok(());
     }
     let mut lines: Vec<String> = notes.iter().map(|note| terminal::one_line(note)).collect();
     for Unsigned { validator, chain_id, from, to, value_wei, data } in unsigned {

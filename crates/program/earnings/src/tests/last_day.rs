@@ -19,6 +19,7 @@ fn the_last_day_has_each_epochs_inclusion_and_marks_gaps() {
         serde_json::to_value(last_day(6)).expect("JSON"),
         serde_json::json!({
             "first_epoch": 1, "attestations": [[3, 3, 0], null, [3, 2, 1]], "earned_gwei": 1_880, "possible_gwei": 3_240,
+            "missed_blocks": [],
         })
     );
     assert_eq!(last_day(229).first_epoch, 3, "epoch 2 is more than a day old");

@@ -150,17 +150,23 @@ impl Pace {
 
     /// Waits for the next time window for requests that no duty depends on, and returns its slot. The window is the last sixth of a slot.
     /// The last slot of an epoch and the slot before one of the cluster's proposals are skipped.
+    ///
+    /// The window inherits the budget of the slots that were just skipped for a proposal. Otherwise a cluster that proposes every second block
+    /// of a test network could not fetch an epoch's rewards within one epoch.
     pub(crate) async fn next_slot(&mut self) -> Slot {
         let spec = &self.chain.config.spec;
+        let mut budget = EFFORT_A_SLOT;
         loop {
             let slot = self.chain.quiet_moment().await;
             let next = Slot(slot.0 + 1);
             // The beacon node prepares the next epoch or the cluster's block then.
             let ends_epoch = spec.slots_per_epoch > 1 && next.0.is_multiple_of(spec.slots_per_epoch);
-            if ends_epoch || self.chain.precedes_proposal(slot) {
+            let precedes_proposal = self.chain.precedes_proposal(slot);
+            if ends_epoch || precedes_proposal {
+                budget += if precedes_proposal { EFFORT_A_SLOT } else { 0 };
                 continue;
             }
-            self.left = EFFORT_A_SLOT;
+            self.left = budget;
             self.until_ns = spec.slot_start_ns(next) - margin_ns(spec);
             return slot;
         }

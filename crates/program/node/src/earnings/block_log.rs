@@ -34,8 +34,8 @@ impl BlockLog {
                 if stored.contains(&steps) {
                     continue;
                 }
-                let is_new = stored.iter().all(|other| other.slot != steps.slot);
-                match self.store(steps.clone(), is_new).await {
+                let previous = stored.iter().rfind(|other| other.slot == steps.slot);
+                match self.store(steps.clone(), previous).await {
                     Ok(()) => stored.push(steps),
                     // The earnings collector reports history file errors to the operator.
                     Err(error) => {
@@ -46,8 +46,9 @@ impl BlockLog {
         }
     }
 
-    async fn store(&self, steps: BlockSteps, is_new: bool) -> Result<(), FileError> {
-        let is_out_of_turn = is_new && steps.leader != steps.turn;
+    async fn store(&self, steps: BlockSteps, previous: Option<&BlockSteps>) -> Result<(), FileError> {
+        let is_out_of_turn = previous.is_none() && steps.leader != steps.turn;
+        let affects_summary = steps.is_lost != previous.is_some_and(|previous| previous.is_lost);
         let file = self.file.clone();
         let store = move || {
             file.store_steps(&steps)?;
@@ -60,6 +61,10 @@ impl BlockLog {
 
         let latest = tokio::task::spawn_blocking(store).await.map_err(std::io::Error::from)??;
         self.compare_leaders(&latest);
+
+        if affects_summary {
+            super::summary::rebuild(&self.chain, &self.file, |_, note| note).await?;
+        }
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use earnings::{BidPayload, Execution, Fee, FeeOutcome, HistoryFile, UnknownReaso
 use eth::{Address, Root, Slot, ValidatorIndex};
 use https::execution::Rpc;
 
-use super::execution;
+use super::{execution, summary};
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
@@ -199,7 +199,7 @@ impl FeeCheck {
         Some(execution::evidence(self.execution_node.as_ref()?, payload, recipients).await)
     }
 
-    async fn report(&self, block: Root, fee: Fee) {
+    pub(super) async fn report(&self, block: Root, fee: Fee) {
         let slot = fee.slot;
         let outcome = fee.outcome.name();
         let text = fee.text();
@@ -227,6 +227,10 @@ impl FeeCheck {
             tracing::debug!(topic = "tracker", slot, %error, "Failed to save the block's fee check");
         }
         self.chain.config.status.add_fee(fee);
+
+        if let Err(error) = summary::rebuild(&self.chain, &self.file, |_, note| note).await {
+            tracing::debug!(topic = "tracker", slot, %error, "Failed to update the earnings summary");
+        }
     }
 }
 

@@ -302,3 +302,31 @@ async fn sync_rewards_are_requested_for_one_block_and_follow_from_the_bits_of_th
         1
     );
 }
+
+#[tokio::test]
+async fn an_epoch_that_has_become_too_old_is_reported_once() {
+    let scene = Scene::with(OptionalRequests::Recent).await;
+    let mut collector = scene.started(5).await;
+    collector.progress.stored.insert(Epoch(scene.now.0 - 4));
+
+    let mut ages =
+        |now: u64| Vec::from_iter(collector.take_new_gaps(Epoch(now)).iter().map(|gap| scene.now.0 - gap.0));
+    assert_eq!([ages(scene.now.0), ages(scene.now.0), ages(scene.now.0 + 1)], [vec![5, 3], vec![], vec![2]]);
+}
+
+#[tokio::test]
+async fn the_summary_has_a_fee_as_soon_as_the_history_does() {
+    let scene = Scene::new().await;
+    let mut collector = scene.started(1).await;
+    scene.catch_up(&mut collector).await;
+
+    let slot = (scene.now.0 - 1) * 8 + 2;
+    let fee = earnings::Fee {
+        slot,
+        outcome: earnings::FeeOutcome::Paid,
+        paid_gwei: Some(70),
+        ..Default::default()
+    };
+    collector.fee_check(None).report(Root([1; 32]), fee).await;
+    assert_eq!(scene.summary().all.totals.verified_fees_gwei, 70);
+}

@@ -11,7 +11,7 @@ use error_help::Explanation;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::content::{Backup, FORMAT, MANIFEST, Manifest, is_known};
+use super::content::{Backup, EARNINGS_EXPORT, FORMAT, MANIFEST, Manifest, is_known};
 use super::error::Error;
 
 /// The scrypt work factor for new backups. It takes 256 MiB and about a second, like the `age` tool's default.
@@ -20,7 +20,7 @@ pub const WORK_FACTOR: u8 = 18;
 /// The highest scrypt work factor that is accepted. It takes 1 GiB of memory.
 const MAX_WORK_FACTOR: u8 = 20;
 
-/// The maximum size of a backup file. A backup of 10,000 validators is less than a tenth of this.
+/// The maximum size of a backup file. Apart from its earnings, a backup of 10,000 validators is less than a tenth of this.
 const MAX_BYTES: usize = 1 << 30;
 
 /// The maximum number of entries in the archive. Each validator has at most a keystore, its password, and a few exits and notes.
@@ -28,6 +28,21 @@ const MAX_ENTRIES: usize = 100_000;
 
 /// How many leading bytes are searched for the age header. A passphrase-encrypted file's header is 150 bytes long.
 const MAX_HEADER_BYTES: usize = 1_024;
+
+impl Backup {
+    /// Adds an export of the earnings history. Returns false and leaves it out if the backup would become too large to restore.
+    pub fn add_earnings(&mut self, export: Vec<u8>) -> bool {
+        // This covers a file's tar headers and padding. The encryption adds one part in 4,096.
+        const OVERHEAD_PER_FILE: usize = 2_048;
+
+        let present: usize = self.files.values().map(|file| file.len() + OVERHEAD_PER_FILE).sum();
+        let fits = present + export.len() < MAX_BYTES / 100 * 99 && self.files.len() + 1 < MAX_ENTRIES;
+        if fits {
+            self.files.insert(EARNINGS_EXPORT.to_owned(), Zeroizing::new(export));
+        }
+        fits
+    }
+}
 
 /// Encrypts a backup.
 ///

@@ -34,6 +34,9 @@ pub(super) const MANIFEST: &str = "backup.json";
 /// and attestation. Only a restore reads it: a starting node never imports a file of this name.
 pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 
+/// The name of the backup's export of the earnings history, from format version 7 on. A restore builds a new history from it.
+pub(super) const EARNINGS_EXPORT: &str = "earnings.jsonl.zst";
+
 /// The name, without the leading `--`, of the command-line flag that gives the path of the keystore passphrase file.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
 
@@ -119,6 +122,11 @@ impl Backup {
         }
     }
 
+    /// Returns the export of the earnings history, if the backup has one.
+    pub fn earnings(&self) -> Option<&[u8]> {
+        self.file(EARNINGS_EXPORT)
+    }
+
     /// Returns true if the backup was taken after a key ceremony had produced a new cluster lock, but before the node started to use that
     /// lock. The backup then also contains the new lock and its key shares.
     pub fn has_next_lock(&self) -> bool {
@@ -161,7 +169,7 @@ pub(super) fn is_known(path: &str) -> bool {
         None => {
             let row = names::TABLE.iter().find(|row| row.name == path && row.shape == Shape::File);
             row.is_some_and(|row| matches!(row.backup, Fate::Copied | Fate::Built))
-                || path == LEDGER_HISTORY
+                || [LEDGER_HISTORY, EARNINGS_EXPORT].contains(&path)
                 || is_plain(path, "deposit-data", ".json")
         }
     }

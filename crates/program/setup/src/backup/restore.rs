@@ -8,7 +8,7 @@ use slashing::{Handover, Interchange, Ledger, Strategy};
 use store::lock_rotation::{self, LockRotation, own_shares};
 use store::{DataDirectory, backups, directory, names};
 
-use super::content::{Backup, LEDGER_HISTORY, in_result};
+use super::content::{Backup, EARNINGS_EXPORT, LEDGER_HISTORY, in_result};
 use super::error::Error;
 
 /// A summary of the node that was restored from a backup.
@@ -45,7 +45,8 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         None if backup.file(names::SIGNING_HISTORY).is_some() && backup.manifest.handover.is_none() => None,
         None => return Err(damaged(LEDGER_HISTORY)),
     };
-    let files = backup.files.iter().filter(|(name, _)| *name != LEDGER_HISTORY);
+    let files =
+        backup.files.iter().filter(|(name, _)| ![LEDGER_HISTORY, EARNINGS_EXPORT].contains(&name.as_str()));
     directory::write_tree(place, files.map(|(name, bytes)| (name.as_str(), bytes.as_slice())), |draft| {
         let data = DataDirectory::at(draft);
         history.map_or(Ok(()), |history| write_ledger(data.ledger(), backup, &history))?;

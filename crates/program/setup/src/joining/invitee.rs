@@ -538,6 +538,7 @@ impl Joining<'_> {
         if mine.is_none_or(|record| record.public_key != self.invitee.key.public_key()) {
             return Err(differs("lists a different node in your place"));
         }
+        let nicknames = members.iter().map(|member| member.nickname.clone()).collect();
         match &self.invitee.saved.members {
             Some(known)
                 if super::definition(params, known)?.definition_hash != definition.definition_hash =>
@@ -551,7 +552,7 @@ impl Joining<'_> {
             }
         }
         if self.deciding.is_none() {
-            self.deciding = Some(operator.confirm(&definition));
+            self.deciding = Some(operator.confirm(&definition, nicknames));
             self.until = unix_now() + TIMEOUT.as_secs();
         }
         Ok(())

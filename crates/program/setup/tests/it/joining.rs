@@ -71,7 +71,7 @@ impl Operator for Script {
         None
     }
 
-    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
+    fn confirm(&mut self, definition: &Definition, _: Vec<String>) -> oneshot::Receiver<bool> {
         let (decision, receiver) = oneshot::channel();
         let _ = self.requested.send(definition.clone());
         match self.accepts {

@@ -278,8 +278,9 @@ impl Gathering<'_> {
         }
         if !self.creator.saved.is_accepted {
             if self.deciding.is_none() {
-                let (definition, _) = self.creator.definition()?.expect("all have joined");
-                self.deciding = Some(operator.confirm(&definition));
+                let (definition, members) = self.creator.definition()?.expect("all have joined");
+                let nicknames = members.into_iter().map(|member| member.nickname).collect();
+                self.deciding = Some(operator.confirm(&definition, nicknames));
             }
             return Ok(None);
         }
