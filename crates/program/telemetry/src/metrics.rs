@@ -5,6 +5,7 @@ mod blocks;
 mod consensus;
 mod readings;
 mod rollback;
+mod status;
 mod tracker;
 mod upstream;
 mod validators;
@@ -29,8 +30,10 @@ pub use self::blocks::BlockMetrics;
 use self::consensus::ConsensusMetrics;
 pub(crate) use self::readings::Readings;
 use self::rollback::RollbackMetrics;
+pub(crate) use self::status::StatusMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;
+pub(crate) use self::validators::Detail;
 
 /// Bucket boundaries for delays within a slot, and for short operations.
 const SLOT_SECONDS: [f64; 14] = [0.05, 0.1, 0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0, 4.5, 5.0, 6.0, 8.0, 12.0];
@@ -63,11 +66,6 @@ struct OfReason {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfKey {
-    pubkey: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OfSigner {
     signer: String,
 }
@@ -96,7 +94,6 @@ pub struct Metrics {
     registrations: Counter,
     registration_requests: Counter,
     registration_errors: Counter,
-    exits: Family<OfKey, Counter>,
     rejections: Family<OfReason, Counter>,
     stored: Family<OfPeerIndex, Histogram>,
     aggregated: Family<OfDuty, Histogram>,
@@ -168,7 +165,6 @@ impl Metrics {
             registrations: Counter::default(),
             registration_requests: Counter::default(),
             registration_errors: Counter::default(),
-            exits: Family::default(),
             rejections: Family::default(),
             stored: Family::new_with_constructor(slot_histogram),
             aggregated: Family::new_with_constructor(short_histogram),
@@ -210,6 +206,11 @@ impl Metrics {
                 drop(self.rejections.get_or_create(&OfReason { duty, reason }));
             }
         }
+    }
+
+    /// Encodes the registry in which these metrics were registered.
+    pub(crate) fn encode(&self, registry: &Registry, detail: Detail) -> Result<String, std::fmt::Error> {
+        self.upstream.validators.encode(registry, detail)
     }
 
     /// Sets the `phalanx_losing` gauge, which shows whether rewards are currently being lost. `what` names the cause, such as a kind of
@@ -262,8 +263,6 @@ impl Metrics {
             errors,
             self.registration_errors.clone(),
         );
-        let exits = "Partial exit signatures, by validator";
-        registry.register("core_parsigdb_exit", exits, self.exits.clone());
         let rejections = "Signatures blocked by slashing protection";
         registry.register("phalanx_ledger_refusals", rejections, self.rejections.clone());
         let stored = "Seconds from a duty's due time until its partial signature";
@@ -403,10 +402,7 @@ impl Metrics {
             EngineEvent::Expected { duty, .. } if duty.kind.has_consensus() => {
                 self.duties.get_or_create(&of(*duty)).inc();
             }
-            EngineEvent::ExitSigned(key, ..) => {
-                let pubkey = validators::short(&key.to_string());
-                self.exits.get_or_create(&OfKey { pubkey }).inc();
-            }
+            EngineEvent::ExitSigned(key, ..) => self.upstream.validators.count_exit_signature(*key),
             EngineEvent::PrioritiesAgreed { common, .. } => self.priorities.show(common),
             EngineEvent::BeaconNodes(overview) => self.beacon_nodes.show(overview, &self.peers),
             EngineEvent::BeaconNode { .. } | EngineEvent::Split(_) | EngineEvent::Exposure(_) => {}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::map_request;
 use axum::response::IntoResponse;
@@ -14,13 +14,14 @@ use beacon::server::{HostCheck, ServerConfig};
 use diagnosis::explanation::readiness_text;
 use diagnosis::status::Finding;
 use diagnosis::status::Verdict;
-use diagnosis::{Facts, Identity, Observations, Readiness, diagnose};
+use diagnosis::{Facts, Identity, NodeStatus, Observations, Readiness};
 use eth::Spec;
 use eth::{Epoch, Slot};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
+use serde::Deserialize;
 use store::clock::Clock;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::health::HealthChecks;
-use crate::metrics::Metrics;
+use crate::metrics::{Detail, Metrics, StatusMetrics};
 use crate::starting;
 
 /// For how many epochs a one-off failure, such as a missed block, keeps the `phalanx_losing` gauge set.
@@ -57,7 +58,7 @@ impl Endpoint {
         let registry = Arc::new(registry);
         let begin = starting::Begin::default();
         let first = starting::routes(readiness, &begin)
-            .route("/metrics", get(move || async move { page(&registry) }))
+            .route("/metrics", get(move || async move { page(encoded(&registry)) }))
             .route("/livez", get(|| async { "ok" }))
             .route("/readyz", get(move || async move { (status_code(readiness), readiness.text()) }));
         let pages = Arc::new(Mutex::new(first));
@@ -134,6 +135,7 @@ pub struct Monitor {
     pub(crate) clock: Clock,
     pub(crate) spec: Arc<Spec>,
     metrics: Metrics,
+    status_metrics: StatusMetrics,
     pub(crate) identity: Arc<Identity>,
     /// This node's index among the operators.
     pub(crate) me: PeerIndex,
@@ -141,8 +143,7 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Creates the monitor, and adds the health check metrics to the registry. Call this once all parts of the node have registered their
-    /// metrics.
+    /// Creates the monitor, and adds its own metrics to the registry. Call this once all parts of the node have registered theirs.
     pub fn new(
         mut registry: Registry,
         metrics: Metrics,
@@ -153,7 +154,9 @@ impl Monitor {
         me: PeerIndex,
     ) -> Monitor {
         let health = HealthChecks::register(&mut registry);
+        let status_metrics = StatusMetrics::register(&mut registry);
         Monitor {
+            status_metrics,
             registry: Arc::new(registry),
             node,
             clock,
@@ -187,12 +190,27 @@ impl Monitor {
     }
 }
 
-async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
+#[derive(Deserialize)]
+struct Scrape {
+    /// Asks for a series per validator.
+    #[serde(default)]
+    validators: bool,
+}
+
+async fn metrics(State(monitor): State<Monitor>, Query(scrape): Query<Scrape>) -> impl IntoResponse {
+    let Monitor { identity, me, clock, spec, .. } = &monitor;
     monitor.readiness();
-    let facts = monitor.facts();
-    let recent = monitor.spec.first_slot(Epoch(facts.epoch.0.saturating_sub(LOSING_EPOCHS)));
-    show_losses(&diagnose(&facts), recent, &monitor.metrics);
-    page(&monitor.registry)
+    let status = NodeStatus::of(identity, me.0.into(), &monitor.observed(), clock.now(), spec);
+
+    let recent = spec.first_slot(Epoch(status.epoch.saturating_sub(LOSING_EPOCHS)));
+    show_losses(&status.verdict, recent, &monitor.metrics);
+    monitor.status_metrics.show_status(&status, spec);
+    if let Some(summary) = monitor.node.earnings.summary() {
+        monitor.status_metrics.show_earnings(&summary);
+    }
+
+    let detail = if scrape.validators { Detail::PerValidator } else { Detail::Sums };
+    page(monitor.metrics.encode(&monitor.registry, detail))
 }
 
 /// Sets the `phalanx_losing` gauge for each cause of lost rewards: 1 if `verdict` has a problem with that cause, and otherwise 0. Called
@@ -210,10 +228,14 @@ pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
     }
 }
 
-fn page(registry: &Registry) -> impl IntoResponse + use<> {
+fn encoded(registry: &Registry) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
-    let (status, text) = match encode(&mut text, registry) {
-        Ok(()) => (StatusCode::OK, text),
+    encode(&mut text, registry).map(|()| text)
+}
+
+fn page(encoded: Result<String, std::fmt::Error>) -> impl IntoResponse {
+    let (status, text) = match encoded {
+        Ok(text) => (StatusCode::OK, text),
         Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, String::new()),
     };
     (status, [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)

@@ -1,9 +1,11 @@
 //! The part of the earnings history that the dashboard shows. Its size grows neither with time nor with the number of validators.
 
+use diagnosis::BlockSteps;
 use serde::Serialize;
 
 use earnings::{
-    Cause, Day, EpochEarnings, LastDay, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
+    Cause, Day, EpochEarnings, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Summary, by_cause,
+    reason_text,
 };
 
 /// The number of days in the earnings chart.
@@ -25,7 +27,7 @@ pub(super) struct Earnings {
     days: Vec<Day>,
     epochs: Vec<EpochEarnings>,
     last_day: LastDay,
-    proposals: Vec<Proposal>,
+    proposals: Vec<ExplainedProposal>,
     losses: Vec<ExplainedLoss>,
     /// The last 50 records of lost rewards, grouped by cause. At most `LISTED` causes are included.
     causes: Vec<Cause>,
@@ -40,6 +42,27 @@ struct ExplainedLoss {
     what: String,
     /// A human-readable reason for the loss.
     why: &'static str,
+}
+
+#[derive(Serialize)]
+struct ExplainedProposal {
+    #[serde(flatten)]
+    proposal: Proposal,
+    /// Why the block was missed and how far it got, in the words of `phalanx report`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    explanation: Vec<String>,
+}
+
+impl ExplainedProposal {
+    fn of(proposal: &Proposal, losses: &[Loss]) -> ExplainedProposal {
+        let mut explanation = Vec::new();
+        if proposal.is_missed {
+            let loss = losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
+            explanation.extend(loss.map(|loss| reason_text(&loss.reason).to_owned()));
+            explanation.extend(proposal.steps.as_ref().map(BlockSteps::text));
+        }
+        ExplainedProposal { proposal: proposal.clone(), explanation }
+    }
 }
 
 impl Earnings {
@@ -60,7 +83,12 @@ impl Earnings {
             days: summary.days[summary.days.len().saturating_sub(DAYS)..].to_vec(),
             epochs: summary.epochs.clone(),
             last_day: summary.last_day.clone(),
-            proposals: summary.proposals.iter().take(LISTED).cloned().collect(),
+            proposals: summary
+                .proposals
+                .iter()
+                .take(LISTED)
+                .map(|it| ExplainedProposal::of(it, &summary.losses))
+                .collect(),
             losses: summary.losses.iter().take(LISTED).map(explained).collect(),
             causes: by_cause(&summary.losses, &summary.operators).into_iter().take(LISTED).collect(),
             operators: summary.operators.clone(),
@@ -71,7 +99,6 @@ impl Earnings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use earnings::PaidDuty;
 
     #[test]
     fn of_a_year_the_page_gets_the_last_days_and_the_newest_losses_in_words() {

@@ -22,6 +22,62 @@ pub(super) const KINDS: [DutyKind; 10] = [
     DutyKind::Payload,
 ];
 
+/// Whether a duty of this kind can be missed for this reason. Any other pair would get its series with its first miss.
+fn can_miss(kind: DutyKind, reason: Reason) -> bool {
+    use DutyKind::{
+        Aggregator, Attester, Payload, PayloadAttestation, PrepareSyncContribution, Proposer,
+        SyncContribution, SyncMessage,
+    };
+    use Reason::*;
+
+    match reason {
+        // These only reject a request, or a value that no honest node proposes.
+        NotOurDuty | TooEarly | Expired | TooManyRequests | TooManyExits | WrongSignature
+        | NotTheDecidedValue | SignedOtherwise | SelectionIncomplete | NotAnAggregator | WrongKindOfValue
+        | WrongPriorities => false,
+
+        BeaconNodeSilent
+        | DutiesUnknown
+        | ValidatorClientSilent
+        | PartialsMissing
+        | PartialsLate
+        | PublicationFailed
+        | RunTwice
+        | Brake
+        | SharesExpired
+        | ValidatorSlashed => true,
+
+        Undecided | StartedLate | Switch | DecidedLate | OmitsValidators | ForeignValidator | WrongSlot => {
+            kind.has_consensus()
+        }
+
+        LedgerRefused | LedgerUnavailable | LedgerRefusesValue | LedgerUnwitnessed | AttestedElsewhere
+        | BlocksUnsearched | BlockOptimistic | OwnViewMissing => matches!(kind, Attester | Proposer),
+
+        WrongEpoch
+        | CheckpointsDiffer
+        | CheckpointsUnconfirmed
+        | SourceContradicted
+        | HeadUnknown
+        | HeadOffTarget
+        | PayloadTooEarly => kind == Attester,
+
+        RandaoIncomplete | WrongProposer | ParentUnknown | WrongRandao | WrongFeeRecipient
+        | NoPreferences | BuilderNotWanted | BlobsMissing | StaleParent | ParentPayloadDropped
+        | PaysTooLittle | PayloadMissing | BlockLate | PublicationUnseen => kind == Proposer,
+
+        LeaderDidNotPublish => matches!(kind, Proposer | Payload),
+        WrongCommittee => matches!(kind, Attester | Aggregator),
+        PayloadDiffers => matches!(kind, Attester | PayloadAttestation),
+        SelectionsMissing | AggregatesDiffer | ThinAggregate => matches!(kind, Aggregator | SyncContribution),
+        AttestationUndecided => kind == Aggregator,
+        SyncMessageIncomplete | OtherBlock => kind == SyncContribution,
+        HeadsDiffer => kind == SyncMessage,
+        HeadOptimistic => matches!(kind, SyncMessage | PrepareSyncContribution),
+        NoBlock => kind == PayloadAttestation,
+    }
+}
+
 /// Metrics for the outcomes of duties and each peer's participation in them.
 #[derive(Clone)]
 pub(super) struct Tracker {
@@ -59,7 +115,7 @@ impl Tracker {
             for family in [&tracker.expected, &tracker.succeeded, &tracker.failed] {
                 drop(family.get_or_create(&label));
             }
-            for reason in Reason::ALL {
+            for reason in Reason::ALL.into_iter().filter(|reason| can_miss(kind, *reason)) {
                 drop(
                     tracker
                         .failed_reasons
@@ -158,6 +214,26 @@ mod tests {
         tracker.closed(&Tally { duty, expected: 1, done: 0, missed, partials: Vec::new() });
         assert_eq!(tracker.failed.get_or_create(&OfDuty { duty: duty.kind.name() }).get(), 0);
         assert_eq!(tracker.attestations_expected.get(), 0);
+    }
+
+    #[test]
+    fn only_a_possible_pair_of_duty_and_reason_has_a_series_before_its_first_miss() {
+        let tracker = Tracker::new(Vec::new());
+        let has_series = |kind: DutyKind, reason: Reason| {
+            tracker.failed_reasons.get(&OfReason { duty: kind.name(), reason: reason.code() }).is_some()
+        };
+        assert!(has_series(DutyKind::Proposer, Reason::BlockLate));
+        assert!(!has_series(DutyKind::Attester, Reason::BlockLate));
+
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        tracker.closed(&Tally {
+            duty,
+            expected: 1,
+            done: 0,
+            missed: [Reason::BlockLate].into(),
+            partials: Vec::new(),
+        });
+        assert!(has_series(DutyKind::Attester, Reason::BlockLate));
     }
 
     #[test]

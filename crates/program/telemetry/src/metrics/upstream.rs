@@ -52,7 +52,7 @@ pub struct UpstreamMetrics {
     left_out: Family<OfDuty, Counter>,
     block_fees: Family<Outcome, Counter>,
     execution_version: Family<ExecutionVersion, Gauge>,
-    validators: ValidatorSeries,
+    pub(super) validators: ValidatorSeries,
     // Not registered: totals for the health checks, which can neither read a histogram nor list a family.
     pub(super) heads: Counter,
     pub(super) late_heads: Counter,

@@ -152,10 +152,12 @@ async fn validators_that_were_not_requested_are_nowhere() {
     assert!((0..60).all(|index| !chain.state.progress.is_slashed(ValidatorIndex(index))));
     let mut text = String::new();
     encode(&mut text, &registry).expect("a string takes all");
-    for series in ["core_scheduler_validator_balance_gwei{", "core_scheduler_validator_status{"] {
-        assert_eq!(text.matches(series).count(), 2, "{series}");
-    }
-    for line in ["\ncore_scheduler_validators_active 2\n", "\nphalanx_validators_slashed 0\n"] {
+    assert_eq!(text.matches("core_scheduler_validator_status{").count(), 1);
+    for line in [
+        "\ncore_scheduler_validator_status{status=\"active_ongoing\"} 2\n",
+        "\ncore_scheduler_validators_active 2\n",
+        "\nphalanx_validators_slashed 0\n",
+    ] {
         assert!(text.contains(line), "{line}");
     }
 }

@@ -11,16 +11,15 @@ const NODE_STATES = {
 };
 const PEER_TROUBLES = { "misses duties": "missing duties", late: "slow" };
 
+const named = (label, operators = []) => operators.length > 0 && ` ${label} ${operatorName(operators.join(", "))}.`;
+const details = (it) => (it.details ?? []).map((text) => make("p.detail", text));
+
 export function showWaiting() {
   const forThisNode = (command) => (status.node.is_in_fleet ? `${command} --data-dir ${status.node.cluster}` : command);
   const task = (level, title, lines, command) =>
     make("div.task", sign(level), make("div", make("strong", title), lines), command && make("code.command", forThisNode(command)));
-  const answers = (it) => [
-    `Expires ${moment(it.expires_s)}.`,
-    it.approved.length > 0 && ` Approved by ${operatorName(it.approved.join(", "))}.`,
-    it.missing.length > 0 && ` Waiting for ${operatorName(it.missing.join(", "))}.`,
-  ];
-  const details = (it) => (it.details ?? []).map((text) => make("p.detail", text));
+  const answers = (it) => [`Expires ${moment(it.expires_s)}.`, named("Approved by", it.approved), named("Declined by", it.declined),
+    named("Waiting for", it.missing)];
   // This page only reads. The answer goes through the package's settings, which the node's network code cannot write.
   const withoutShell = (it) => it.hash && faint(
     "On DAppNode, verify this hash with the author, then paste the line into the Config tab. To decline, replace approve with decline.",
@@ -45,8 +44,10 @@ export function showWaiting() {
 function finishedSuggestions() {
   const finished = status.changes.filter((it) => it.is_closed);
   if (finished.length === 0) return null;
-  const line = (it) => faint(`${capital(it.title)}, suggested by ${operatorName(it.author)}: `, sentence(it.state), ".");
-  const list = make("details.finished", make("summary", `Past changes (${finished.length})`), finished.map(line));
+  const line = (it) => make("div.task", make("div", make("strong", capital(it.title)),
+    faint(`Suggested by ${operatorName(it.author)} on ${moment(it.created_s)}: `, sentence(it.state), ".", named("Declined by", it.declined)),
+    details(it)));
+  const list = make("details.finished", make("summary", `Past changes (${finished.length})`), finished.toReversed().map(line));
   list.open = byId("waiting").querySelector("details.finished")?.open ?? false;
   return list;
 }

@@ -52,14 +52,25 @@ onButton("grid", (key) => {
 // The charts need their width, which they only have once they are visible.
 byId("timing").addEventListener("toggle", () => document.body.className === "" && showDuties());
 
+const slotOf = (cell) => Number.parseInt(cell.value, 10);
+const nearest = (cells, slot) => cells.toSorted((a, b) => Math.abs(slotOf(a) - slot) - Math.abs(slotOf(b) - slot))[0];
+const cellsOf = (part) => [...(part?.querySelectorAll("button") ?? [])];
+
 // The grid is one stop of the Tab key, and the arrow keys move in it.
 byId("grid").addEventListener("keydown", (event) => {
-  const [inRow, step] = { ArrowLeft: [true, -1], ArrowRight: [true, 1], ArrowUp: [false, -1], ArrowDown: [false, 1] }[event.key] ?? [];
-  if (!step || !event.target.value) return;
+  const { target, key } = event;
+  if (!target.value) return;
+  const row = target.closest(".row");
+  const beside = (step) => cellsOf(row)[cellsOf(row).indexOf(target) + step];
+  const moves = {
+    ArrowLeft: () => beside(-1),
+    ArrowRight: () => beside(1),
+    ArrowUp: () => nearest(cellsOf(row.previousElementSibling), slotOf(target)),
+    ArrowDown: () => nearest(cellsOf(row.nextElementSibling), slotOf(target)),
+  };
+  if (!moves[key]) return;
   event.preventDefault();
-  const [slot, kind] = event.target.value.split("/");
-  const line = [...byId("grid").querySelectorAll(inRow ? `[value$="/${kind}"]` : `[value^="${slot}/"]`)];
-  const next = line[line.indexOf(event.target) + step];
+  const next = moves[key]();
   next?.focus();
   next?.click();
 });
@@ -118,7 +129,10 @@ export function showGrid() {
   const grid = byId("grid");
   // The newest slot stays in view, unless the reader has scrolled back.
   const follows = grid.scrollLeft + grid.clientWidth >= grid.scrollWidth - 2;
+  const hadFocus = grid.contains(document.activeElement);
   fill("grid", rows);
+  // The focused duty may have left the grid.
+  if (hadFocus && !grid.contains(document.activeElement)) byId(keyOf(detailed)).focus({ preventScroll: true });
   const every = Math.ceil(TIME_WIDTH_PX / grid.querySelector(".slot").offsetWidth);
   const hasTime = (position) => (slots.length - position + Math.floor(every / 2)) % every === 0;
   grid.append(make("div.row.times", make("span.label"),

@@ -5,7 +5,7 @@ import {
   sentence, state, status, table, utcDay, withAttributes, withStyle,
 } from "./parts.js";
 
-const PERIODS = { today: "Today", week: "7 days", month: "30 days", all: "All" };
+const PERIODS = { today: "Today", week: "7 days", month: "30 days", all: "1 year" };
 // A chart has room for at least this many bars, so that a few do not become walls.
 const BARS_MIN = 7;
 
@@ -48,7 +48,6 @@ function chart({ days, epochs }) {
 function sums(earnings) {
   const period = earnings[chosen];
   const fees = period.execution_reported_gwei + period.execution_estimated_gwei;
-  const areFeesUnknown = period.blocks > 0 && fees === 0 && period.lost_fees_gwei === 0;
   const span = chosen === "today" ? " Days start at midnight UTC." : "";
   // The chain tells of a duty two epochs later, so the figures of a cluster that has stopped still look healthy.
   const isOutdated = status.verdict.state === "stopped";
@@ -62,29 +61,24 @@ function sums(earnings) {
       fact("Attestations included", percent(period.included, period.attestations)),
       fact("Correct head votes", percent(period.correct_heads, period.heads_due)),
       fact("Blocks", period.missed_blocks > 0 ? `${number(period.blocks)} of ${number(period.blocks + period.missed_blocks)}` : number(period.blocks)),
-      fact(fees > period.verified_fees_gwei ? "Execution rewards (partly unverified)" : "Execution rewards", areFeesUnknown ? "unknown" : amount(fees, 1))),
+      fact(fees > period.verified_fees_gwei ? "Execution rewards (partly unverified)" : "Execution rewards", amount(fees, 1),
+        period.blocks_with_unknown_fees > 0 && faint(`Unknown for ${count(period.blocks_with_unknown_fees, "block")}`))),
     period.lost_fees_gwei > 0 && state("poor", `The fee recipient was underpaid by ${amount(period.lost_fees_gwei, 1)}.`),
     faint(`Data from ${moment(earnings.since)} to ${moment(earnings.until)}.${span}`,
       period.gap_epochs > 0 && ` No data for ${count(period.gap_epochs, "epoch")}.`, earnings.note && [" ", sentence(earnings.note)]),
   ];
 }
 
-/** The steps that a missed block has reached, and the first one that it has not. */
-function blockSteps(steps) {
-  const all = [["requested", steps.requested_ms], ["built", steps.built_ms], ["agreed", steps.decided_ms],
-    ["signed", steps.complete_ms], ["published", steps.published_ms]];
-  const shown = all.slice(0, all.findLastIndex(([, ms]) => ms !== null) + 2);
-  return shown.map(([step, ms]) => (ms === null ? `not ${step}` : `${step} at ${(ms / 1000).toFixed(2)} s`)).join(", ");
-}
-
-function proposalRow(it) {
+function proposalRows(it) {
   const value = (gwei, layer) => (gwei === null ? "unknown" : amount(gwei, layer));
-  return [
-    [make("p", moment(it.time)), faint("slot ", explored("slot", it.slot)), it.is_missed && it.steps && faint(blockSteps(it.steps))],
+  const row = [
+    [make("p", moment(it.time)), faint("slot ", explored("slot", it.slot))],
     [state(it.is_missed ? "wrong" : "good", it.is_missed ? "missed" : "proposed"), faint("validator ", explored("validator", it.validator))],
     it.is_missed ? make("td.figure", "–") : make("td.figure", value(it.consensus_gwei),
       faint(`fees ${!it.is_execution_verified && it.execution_gwei !== null ? "about " : ""}${value(it.execution_gwei, 1)}`)),
   ];
+  if (!it.explanation) return [row];
+  return [row, make("tr", withAttributes(make("td.explanation", it.explanation.map((text) => faint(sentence(text)))), { colspan: row.length }))];
 }
 
 const lossRow = (it) => [
@@ -102,7 +96,7 @@ export function showEarnings() {
   fill("periods", isKnown && Object.entries(PERIODS).map(choice));
   fill("earned", isKnown ? sums(earnings) : faint(sentence(earnings?.note ?? "No earnings yet. Rewards appear about two epochs after each duty.")));
   const list = (head, rows, none) => (rows?.length > 0 ? make("table", table(head, rows)) : faint(isKnown ? none : "No data yet."));
-  fill("proposals", list(["Time", "Outcome", make("th.figure", "Reward")], earnings?.proposals.map(proposalRow),
+  fill("proposals", list(["Time", "Outcome", make("th.figure", "Reward")], earnings?.proposals.flatMap(proposalRows),
     "No proposals yet. Proposers are chosen at random, so this can take months."));
   fill("losses", list(["Duty and cause", make("th.figure", "Lost")], earnings?.causes.map(lossRow), "No missed rewards."));
 }

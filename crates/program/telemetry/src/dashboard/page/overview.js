@@ -1,8 +1,8 @@
 // The top of the page: the banner with its problems, the key figures, and the last day's attestations.
 
 import {
-  byId, count, duration, fact, faint, fill, icon, make, minute, moment, number, percent, sentence, sign, state, status, timeOf,
-  withAttributes,
+  byId, count, duration, explored, fact, faint, fill, icon, make, minute, moment, number, percent, sentence, sign, state, status,
+  timeOf, withAttributes, withStyle,
 } from "./parts.js";
 
 export const NODE_LEVELS = { able: "good", starting: "open" };
@@ -10,6 +10,23 @@ const SEVERITIES = { fail: "wrong", warn: "poor", wait: "open", todo: "poor" };
 const GLOAS_LEVELS = { ready: "good", untested: "none", not_ready: "poor" };
 const CELLS = { included: "included", late: "late or wrong vote", missed: "missed", unknown: "unknown" };
 const DAY_S = 86400;
+// A narrower cell of the strip can fall between two pixels, so epochs then share a cell.
+const CELL_PX_MIN = 1.5;
+
+// The strip's cells as text, and the first epoch of the one that the reader has chosen.
+let described = [];
+let chosenEpoch = null;
+
+byId("epoch").addEventListener("input", ({ target }) => choose(target.valueAsNumber));
+byId("epoch").addEventListener("pointermove", ({ target, offsetX }) => choose(Math.floor((described.length * offsetX) / target.clientWidth)));
+
+function choose(position) {
+  const { first, text } = described[position] ?? described.at(-1);
+  chosenEpoch = first;
+  byId("epoch").value = position;
+  byId("epoch").ariaValueText = text;
+  fill("epoch-details", text);
+}
 
 function problem({ severity, cause, consequence, since_s: since, help }) {
   const time = since && (timeOf(status.slot) - since < DAY_S ? minute : moment)(since);
@@ -45,19 +62,22 @@ function bannerLevel({ level, state: doing, troubles, margin, is_earning: isEarn
 const until = (slot) => duration(((Number(slot) - status.slot) * status.slot_ms) / 1000);
 
 function nextDuty({ attestation, proposals, sync_members: members }) {
-  return [
-    attestation ? `Attestation in ${until(attestation)}` : "–",
-    faint(proposals.length > 0 ? `Proposal in ${until(proposals[0][0])}` : "No upcoming proposals",
-      members > 0 && `, ${number(members)} in the sync committee`),
-  ];
+  const [first, ...others] = [["Attestation", attestation], ["Proposal", proposals[0]?.[0]]]
+    .filter(([, slot]) => slot !== undefined).sort(([, a], [, b]) => a - b).map(([name, slot]) => `${name} in ${until(slot)}`);
+  const notes = [...others, proposals.length === 0 && "No upcoming proposals", members > 0 && `${number(members)} in the sync committee`];
+  return [first ?? "–", faint(notes.filter(Boolean).join(", "))];
 }
 
-function restartAdvice({ restart, quiet_slots: quiet }) {
+function restartAdvice({ restart, quiet_slots: quiet, is_idle: isIdle }) {
+  if (isIdle) return [state("good", "Safe"), faint("No validator has duties")];
   if (restart === "stops") return [state("poor", "Do not restart"), faint("The cluster would stop")];
   const window = quiet > 0 && until(status.slot + quiet);
   if (restart === "always_stops") return [state("none", "Stops the cluster"), faint(window ? `No duty due for ${window}` : "May miss a duty")];
   return window ? state("good", `Safe for ${window}`) : state("none", "May miss a duty");
 }
+
+const missedBlocks = ([latest, ...others] = []) => latest !== undefined && fact("Missed blocks, last 24 h",
+  state("wrong", number(others.length + 1)), faint(`Latest at ${minute(timeOf(latest))}, slot `, explored("slot", latest)));
 
 // Each validator attests once per epoch, so the number of attestations weights the stake over time, however many validators came or went.
 function consensusApr(period) {
@@ -76,10 +96,12 @@ function showTiles(day) {
   fill("tiles",
     sum(0) > 0 && fact("Attestations, last 24 h", `${number(sum(1))} of ${number(sum(0))}`,
       day.possible_gwei > 0 && faint(`Reward efficiency ${percent(day.earned_gwei, day.possible_gwei)}`)),
+    missedBlocks(day.missed_blocks),
     consensusApr(earnings?.month),
     fact("Next duty", nextDuty(next)),
     next.restart && fact("Restart", restartAdvice(next)),
-    fact("Gloas fork", make("span.small", state(GLOAS_LEVELS[verdict.gloas], verdict.gloas_text))));
+    fact("Gloas fork", make("span.small", state(GLOAS_LEVELS[verdict.gloas], verdict.gloas_text)),
+      verdict.gloas_help && faint(sentence(verdict.gloas_help))));
 }
 
 // The chain reports rewards two epochs late. Until then, this node's own view of the duties fills in.
@@ -92,40 +114,46 @@ function recentCounts(epoch) {
   return included + missed > 0 ? [included + missed, included, 0] : null;
 }
 
-function cell(counts, epoch) {
-  const time = moment(timeOf(epoch * status.slots_per_epoch));
-  if (!counts || counts[0] === 0) return withAttributes(make("i.unknown"), { title: `Epoch ${epoch}, ${time}: ${counts ? "none due" : "unknown"}` });
+// `all` has the counts of the cell's epochs, from `first` on.
+function cellOf(first, all) {
+  const known = all.filter(Boolean);
+  const [due, included, late] = [0, 1, 2].map((column) => known.reduce((total, counts) => total + counts[column], 0));
+  const epochs = all.length > 1 ? `Epochs ${first} to ${first + all.length - 1}` : `Epoch ${first}`;
+  const outcome = due === 0 ? (known.length > 0 ? "none due" : "unknown")
+    : `${number(included)} of ${number(due)} included${late > 0 ? `, ${number(late)} ${CELLS.late}` : ""}`;
+  const text = first + all.length > 0 ? `${epochs}, ${moment(timeOf(first * status.slots_per_epoch))}: ${outcome}` : "Before genesis";
 
   // With many validators, nearly every epoch has a stray loss. So a cell shows the share of each outcome.
-  const [due, included, late] = counts;
-  const part = (kind, many) => {
-    const made = many > 0 && make(`b.${kind}`);
-    if (made) made.style.flexGrow = many;
-    return made;
-  };
-  return withAttributes(make("i", part("missed", due - included), part("late", late), part("included", included - late)),
-    { title: `Epoch ${epoch}, ${time}: ${number(included)} of ${number(due)} included${late > 0 ? `, ${number(late)} ${CELLS.late}` : ""}` });
+  const part = (kind, many) => many > 0 && withStyle(make(`b.${kind}`), { flexGrow: many });
+  const shown = due === 0 ? make("i.unknown") : make("i", part("missed", due - included), part("late", late), part("included", included - late));
+  return { first, text, shown };
 }
 
-function showStrip(day) {
-  const length = Math.min(1080, Math.max(1, Math.floor((DAY_S * 1000) / (status.slots_per_epoch * status.slot_ms))));
-  const countsOf = (epoch) => day.attestations[epoch - day.first_epoch] ?? recentCounts(epoch);
-  const epochs = Array.from({ length }, (_, position) => status.epoch - length + 1 + position);
-  const all = epochs.map((epoch) => (epoch >= 0 ? countsOf(epoch) : null));
-  const known = all.filter((counts) => counts?.[0] > 0);
+const lastDay = () => status.earnings?.last_day ?? { first_epoch: 0, attestations: [] };
 
+export function showStrip() {
+  const day = lastDay();
+  const length = Math.min(1080, Math.max(1, Math.floor((DAY_S * 1000) / (status.slots_per_epoch * status.slot_ms))));
+  const first = status.epoch - length + 1;
+  const all = Array.from({ length }, (_, position) => day.attestations[first + position - day.first_epoch] ?? recentCounts(first + position));
+  const known = all.filter((counts) => counts?.[0] > 0);
   byId("day").hidden = known.length === 0;
-  const label = `Attestations by epoch: ${count(known.filter(([due, included]) => included < due).length, "epoch")} with a miss`;
-  fill("day",
-    withAttributes(make("div.strip", all.map((counts, position) => (epochs[position] >= 0 ? cell(counts, epochs[position]) : make("i.unknown")))),
-      { role: "img", "aria-label": label }),
-    make("p.legend", make("span", `${duration((length * status.slots_per_epoch * status.slot_ms) / 1000, "hour")} ago`),
-      make("span.keys", Object.entries(CELLS).map(([kind, text]) => make("span", make(`i.${kind}`), text))), make("span", "now")));
+  if (byId("strip").clientWidth === 0) return;
+
+  const size = Math.ceil((length * CELL_PX_MIN) / byId("strip").clientWidth);
+  described = Array.from({ length: Math.ceil(length / size) }, (_, at) => cellOf(first + at * size, all.slice(at * size, (at + 1) * size)));
+  fill("strip", described.map(({ shown }) => shown));
+  fill("day-legend", make("span", `${duration((length * status.slots_per_epoch * status.slot_ms) / 1000, "hour")} ago`),
+    make("span.keys", Object.entries(CELLS).map(([kind, text]) => make("span", make(`i.${kind}`), text))), make("span", "now"));
+
+  const misses = count(known.filter(([due, included]) => included < due).length, "epoch");
+  withAttributes(byId("epoch"), { max: described.length - 1, "aria-label": `Attestations by epoch: ${misses} with a miss` });
+  if (chosenEpoch === null) byId("epoch").value = described.length - 1;
+  else choose(Math.max(0, described.findLastIndex((cell) => cell.first <= chosenEpoch)));
 }
 
 export function showOverview() {
-  const day = status.earnings?.last_day ?? { first_epoch: 0, attestations: [] };
   showBanner(bannerLevel(status.verdict), status.banner, status.verdict.nodes);
-  showTiles(day);
-  showStrip(day);
+  showTiles(lastDay());
+  showStrip();
 }

@@ -3,14 +3,15 @@
 import { showClients, showOperators, showWaiting } from "./dashboard/cluster.js";
 import { showDuties, showGrid } from "./dashboard/duties.js";
 import { showEarnings } from "./dashboard/earnings.js";
-import { showBanner, showOverview } from "./dashboard/overview.js";
-import { fill, moment, operatorName, second, setStatus, status, timeOf } from "./dashboard/parts.js";
-import { showValidators } from "./dashboard/validators.js";
+import { showBanner, showOverview, showStrip } from "./dashboard/overview.js";
+import { byId, fill, moment, operatorName, second, setStatus, status, timeOf } from "./dashboard/parts.js";
+import { showValidators, validatorsShown } from "./dashboard/validators.js";
 
 // How long a response may take, and an event beyond its slot.
 const TIMEOUT_MS = 6000;
 
 export function show(received) {
+  const isFirst = status === null;
   setStatus(received);
   const { operator, cluster, network, version, commit } = status.node;
   document.body.className = "";
@@ -19,6 +20,9 @@ export function show(received) {
     + ` · ${second(timeOf(status.slot))}`);
   fill("foot", `Phalanx ${version}, commit ${commit}. Read-only dashboard. Time zone: ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);
   for (const section of [showOverview, showValidators, showWaiting, showEarnings, showOperators, showClients, showDuties]) section();
+
+  // The sections were hidden when the browser looked for the one in the address.
+  if (isFirst && location.hash) validatorsShown.then(() => byId(location.hash.slice(1))?.scrollIntoView());
 }
 
 function showStale(headline, cause, help) {
@@ -64,8 +68,13 @@ function start() {
   load();
 }
 
-// A lost node draws no new charts.
-addEventListener("resize", () => status && (document.body.className === "stale" ? showGrid() : showDuties()));
+addEventListener("resize", () => {
+  if (!status) return;
+  // A lost node draws no new charts.
+  if (document.body.className === "stale") return showGrid();
+  showStrip();
+  showDuties();
+});
 // A browser stops the timers of a page that is not in view, and a phone may have slept for hours.
 document.addEventListener("visibilitychange", () => document.hidden || start());
 start();

@@ -102,12 +102,14 @@ export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "
 export const unit = (layer = 0) => UNITS[status.node.network]?.[layer] ?? "ETH";
 
 // An amount as its figure and its unit. Small amounts stay in Gwei, where ETH would need a row of zeros. `scale` decides that for a
-// group of amounts.
+// group of amounts. Further digits are cut off, as in `phalanx report`.
 export function denominated(gwei, layer = 0, scale = gwei) {
   const size = Math.abs(scale);
   if (size > 0 && size < 1e5) return [number(Math.round(gwei)).replace("-", "−"), "Gwei"];
-  const [, decimals] = [[1e12, 2], [1e9, 4], [1e7, 5], [1e5, 6], [0, 0]].find(([least]) => size >= least);
-  return [(gwei / 1e9).toLocaleString("en", { minimumFractionDigits: decimals, maximumFractionDigits: decimals }).replace("-", "−"), unit(layer)];
+  const [, decimals] = [[1e12, 2], [1e9, 4], [1e5, 6], [0, 0]].find(([least]) => size >= least);
+  const digits = { minimumFractionDigits: decimals, maximumFractionDigits: decimals, roundingMode: "trunc" };
+  // A string keeps the decimal digits exact.
+  return [new Intl.NumberFormat("en", digits).format(`${Math.trunc(gwei)}e-9`).replace("-", "−"), unit(layer)];
 }
 
 export const amount = (gwei, layer) => denominated(gwei, layer).join("\u00a0");

@@ -23,6 +23,9 @@ let loadedFor = "";
 // The key of the validator whose details are shown.
 let opened = null;
 
+// The latest request for the list, which moves the sections below it.
+export let validatorsShown = Promise.resolve();
+
 function want(change) {
   Object.assign(wanted, { page: 0 }, change);
   showStages();
@@ -63,7 +66,7 @@ const stageOf = (stage) => state(levelOf(stage), isMissingDuties(stage) ? "activ
 
 function nextOf({ next }) {
   if (!next) return null;
-  return faint(labelOf(next.stage), next.time !== null && ` ${next.is_fixed ? "on" : "around"} ${moment(next.time)}`);
+  return faint(`next: ${labelOf(next.stage)}`, next.time !== null && ` ${next.is_fixed ? "from" : "around"} ${moment(next.time)}`);
 }
 
 function detailsOf(it) {
@@ -157,5 +160,5 @@ export function showValidators() {
   const now = JSON.stringify([stake, status.epoch, status.earnings?.until, isMissingDuties("active")]);
   if (now === loadedFor) return;
   loadedFor = now;
-  load();
+  validatorsShown = load();
 }
