@@ -158,3 +158,46 @@ tests:
             exp_annotations:
               summary: "A block proposed by calm-fox was orphaned"
               description: "The dashboard's timing details show whether it was published late."
+
+  - name: lost money and overdue tasks alert, and small losses do not
+    interval: 1m
+    input_series:
+      - series: 'phalanx_attestations_due{cluster_name="pool", cluster_peer="calm-fox", period="24h"}'
+        values: '225x200'
+      - series: 'phalanx_attestations_included{cluster_name="pool", cluster_peer="calm-fox", period="24h"}'
+        values: '220x100 200x99'
+      - series: 'phalanx_attestations_due{cluster_name="pool", cluster_peer="calm-fox", period="7d"}'
+        values: '1575x200'
+      - series: 'phalanx_rewards_possible_gwei{cluster_name="pool", cluster_peer="calm-fox", period="7d"}'
+        values: '1000x200'
+      - series: 'phalanx_rewards_earned_gwei{cluster_name="pool", cluster_peer="calm-fox", period="7d"}'
+        values: '970x100 800x99'
+      - series: 'phalanx_fees_gwei{cluster_name="pool", cluster_peer="calm-fox", period="7d", kind="lost"}'
+        values: '500x50 0x120 700x28'
+      - series: 'phalanx_approvals_pending{cluster_name="pool", cluster_peer="calm-fox"}'
+        values: '0x100 1x99'
+      - series: 'phalanx_backup_due{cluster_name="pool", cluster_peer="calm-fox"}'
+        values: '0x100 1x99'
+      - series: 'phalanx_fork_readiness{cluster_name="pool", cluster_peer="calm-fox", fork="gloas", readiness="untested"}'
+        values: '1x100 0x99'
+      - series: 'phalanx_fork_readiness{cluster_name="pool", cluster_peer="calm-fox", fork="gloas", readiness="not_ready"}'
+        values: '0x100 1x99'
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 90m
+        exp_samples: []
+      - expr: ALERTS
+        eval_time: 190m
+        exp_samples:
+          - labels: 'ALERTS{alertname="PhalanxAttestationsNotIncluded", alertstate="firing", severity="warning", cluster_name="pool", cluster_peer="calm-fox", period="24h"}'
+            value: 1
+          - labels: 'ALERTS{alertname="PhalanxRewardsLow", alertstate="firing", severity="warning", cluster_name="pool", cluster_peer="calm-fox", period="7d"}'
+            value: 1
+          - labels: 'ALERTS{alertname="PhalanxFeesLost", alertstate="firing", severity="warning", cluster_name="pool", cluster_peer="calm-fox", period="7d", kind="lost"}'
+            value: 1
+          - labels: 'ALERTS{alertname="PhalanxApprovalPending", alertstate="firing", severity="info", cluster_name="pool", cluster_peer="calm-fox"}'
+            value: 1
+          - labels: 'ALERTS{alertname="PhalanxBackupDue", alertstate="firing", severity="warning", cluster_name="pool", cluster_peer="calm-fox"}'
+            value: 1
+          - labels: 'ALERTS{alertname="PhalanxNotReadyForFork", alertstate="firing", severity="warning", cluster_name="pool", cluster_peer="calm-fox", fork="gloas", readiness="not_ready"}'
+            value: 1

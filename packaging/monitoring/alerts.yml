@@ -149,3 +149,56 @@ groups:
         annotations:
           summary: "Beacon node {{ $labels.position }} ({{ $labels.role }}) of {{ $labels.cluster_peer }} is unhealthy"
           description: "Run phalanx status to see what is wrong and how to fix it."
+
+      - alert: PhalanxAttestationsNotIncluded
+        # With one validator, that is more than 11 of a day's 225. An hour of data is too little.
+        expr: >-
+          phalanx_attestations_included{period="24h"} / phalanx_attestations_due{period="24h"} < 0.95
+          and phalanx_attestations_due{period="24h"} >= 100
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $value | humanizePercentage }} of the last day's attestations of {{ $labels.cluster_name }} were included"
+          description: "Run phalanx report to see the causes."
+
+      - alert: PhalanxRewardsLow
+        expr: >-
+          phalanx_rewards_earned_gwei{period="7d"} / phalanx_rewards_possible_gwei{period="7d"} < 0.9
+          and phalanx_attestations_due{period="7d"} >= 1000
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster_name }} earned {{ $value | humanizePercentage }} of its possible rewards in 7 days"
+          description: "Run phalanx report to see the causes."
+
+      - alert: PhalanxFeesLost
+        # The sum also falls, when a day leaves the period.
+        expr: delta(phalanx_fees_gwei{period="7d", kind="lost"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A block of {{ $labels.cluster_name }} underpaid the fee recipient"
+          description: "Run phalanx report to see the block and its builder."
+
+      - alert: PhalanxApprovalPending
+        expr: phalanx_approvals_pending > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "A suggested change needs the approval of {{ $labels.cluster_peer }}"
+          description: "Review it with phalanx approve."
+
+      - alert: PhalanxBackupDue
+        expr: phalanx_backup_due == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster_peer }} needs a new backup"
+          description: "Run phalanx backup."
+
+      - alert: PhalanxNotReadyForFork
+        expr: phalanx_fork_readiness{readiness="not_ready"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster of {{ $labels.cluster_peer }} is not ready for the {{ $labels.fork }} fork"
+          description: "Run phalanx check to see what is missing."
