@@ -113,9 +113,15 @@ pub fn log(
             } else {
                 "a proposal in a leaderless consensus round"
             };
-            // Beacon nodes receive different attestations, and the next leader's aggregate replaces this one.
-            let is_routine = matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution)
-                && matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators);
+            let is_routine = match duty.kind {
+                // Beacon nodes receive different attestations, and the next leader's aggregate replaces this one.
+                DutyKind::Aggregator | DutyKind::SyncContribution => {
+                    matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators)
+                }
+                // A late block at the start of an epoch briefly gives the nodes different targets. A lasting split has its own message.
+                DutyKind::Attester => leader.is_none() && *reason == Reason::CheckpointsDiffer,
+                _ => false,
+            };
             let text = reason.text();
             let reason = reason.code();
             let (code, rejection) = of_ledger(rejection.as_ref());
@@ -347,6 +353,17 @@ mod tests {
         assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), None);
         assert_eq!(level(DutyKind::Aggregator, Reason::OmitsValidators), None);
         assert_eq!(level(DutyKind::Attester, Reason::OmitsValidators).as_deref(), Some("WARN"));
+    }
+
+    #[test]
+    fn different_checkpoints_are_a_warning_only_after_the_leaderless_round() {
+        let lines = |round| {
+            let (duty, reason) = (Duty::new(eth::Slot(8), DutyKind::Attester), Reason::CheckpointsDiffer);
+            let refused =
+                EngineEvent::ValueRefused { duty, round, leader: PeerIndex(2), reason, rejection: None };
+            logged(&ClusterProtocol::default(), &[refused]).len()
+        };
+        assert_eq!([Round::FIRST, Round::FIRST.next()].map(lines), [0, 1]);
     }
 
     #[test]

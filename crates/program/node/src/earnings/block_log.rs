@@ -70,7 +70,11 @@ impl BlockLog {
 
     fn compare_leaders(&self, latest: &[BlockSteps]) {
         let peers = self.chain.config.status.read(|state| state.peer_names.clone());
-        let Some(LeaderShare { leader, led, turns, blocks }) = skewed_share(latest, &peers) else { return };
+        let takes_bids = self.chain.config.builders.are_wanted() || self.chain.is_gloas();
+        let Some(LeaderShare { leader, led, turns, blocks }) = skewed_share(latest, &peers, takes_bids)
+        else {
+            return;
+        };
 
         self.chain.config.metrics.skewed_share(leader);
         let peer = (self.names)().into_iter().nth(leader.0.into()).unwrap_or_default();
@@ -90,7 +94,10 @@ impl BlockLog {
 /// led at least 1.5 times as many blocks as it was assigned, and at least two more.
 ///
 /// A block is ignored if its actual or assigned leader is no longer in `peers`.
-fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
+///
+/// Without bids, a leader has no builder to choose, and a slow one is skipped on purpose. Caplin, for one, holds back each block for a second
+/// or more.
+fn skewed_share(latest: &[BlockSteps], peers: &[String], takes_bids: bool) -> Option<LeaderShare> {
     let position = |name: &Option<String>| {
         let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;
         Some(PeerIndex(position))
@@ -98,7 +105,7 @@ fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> 
     let leads = latest
         .iter()
         .filter_map(|steps| Some(Lead { turn: position(&steps.turn)?, leader: position(&steps.leader)? }));
-    LeaderShare::if_skewed(&leads.collect::<Vec<_>>())
+    LeaderShare::if_skewed(&leads.collect::<Vec<_>>()).filter(|_| takes_bids)
 }
 
 #[cfg(test)]
@@ -106,13 +113,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_leaders_count_at_their_present_positions() {
+    fn stored_leaders_count_at_their_present_positions_and_only_with_bids() {
         let latest = [("a", "b"), ("former", "b"), ("a", "b")].map(|(turn, leader)| BlockSteps {
             turn: Some(turn.into()),
             leader: Some(leader.into()),
             ..BlockSteps::default()
         });
         let expected = LeaderShare { leader: PeerIndex(0), led: 2, turns: 0, blocks: 2 };
-        assert_eq!(skewed_share(&latest, &["b", "a"].map(String::from)), Some(expected));
+        let peers = ["b", "a"].map(String::from);
+
+        assert_eq!(skewed_share(&latest, &peers, true), Some(expected));
+        assert_eq!(skewed_share(&latest, &peers, false), None);
     }
 }
