@@ -18,6 +18,22 @@ const MAX_COMMITTEE_LENGTH: u64 = 1 << 17;
 /// With more possible numbers of active validators, trying them all costs more than the request.
 const MAX_CANDIDATES: usize = 256;
 
+/// Returns the block's attestations for `slot` in which `own_voters` finds a validator. `None` if it cannot tell for one of them.
+pub(super) fn attestations_with_voters(
+    block: &Block,
+    slot: Slot,
+    own_voters: impl Fn(&Attestation) -> Option<Vec<ValidatorIndex>>,
+) -> Option<Vec<IncludedAttestation>> {
+    let mut found = Vec::new();
+    for aggregate in block.attestations().iter().filter(|aggregate| aggregate.slot() == slot) {
+        let validators = own_voters(aggregate)?;
+        if !validators.is_empty() {
+            found.push(IncludedAttestation { included_in: block.slot(), data: aggregate.data(), validators });
+        }
+    }
+    Some(found)
+}
+
 /// The positions of the cluster's validators in one epoch's committees.
 pub(super) struct CommitteePositions {
     pub(super) dependent_root: Root,
@@ -89,19 +105,7 @@ impl CommitteePositions {
     /// Returns the block's attestations for `slot` that name any of the cluster's validators. `None` if that takes the committees.
     pub(super) fn own_attestations(&self, block: &Block, slot: Slot) -> Option<Vec<IncludedAttestation>> {
         let members = self.members.get(&slot)?;
-
-        let mut found = Vec::new();
-        for aggregate in block.attestations().iter().filter(|aggregate| aggregate.slot() == slot) {
-            let validators = self.certain_voters(aggregate, members)?;
-            if !validators.is_empty() {
-                found.push(IncludedAttestation {
-                    included_in: block.slot(),
-                    data: aggregate.data(),
-                    validators,
-                });
-            }
-        }
-        Some(found)
+        attestations_with_voters(block, slot, |aggregate| self.certain_voters(aggregate, members))
     }
 
     /// Returns the `members` that have attested, if that is the same for every candidate that fits the aggregate's length.

@@ -14,6 +14,7 @@ use duty::{BlockSearch, IncludedAttestation, Input, SearchResult};
 use eth::{Epoch, Slot, ValidatorIndex};
 
 use super::ChainClient;
+use super::committee_positions::attestations_with_voters;
 
 /// After so many failed searches in a row, the operator is warned.
 const TOLERATED_FAILURES: u32 = 2;
@@ -196,18 +197,10 @@ impl ChainClient {
         committees: &[Committee],
     ) -> Option<Vec<IncludedAttestation>> {
         let own = self.state.indices.lock();
-        let mut found = Vec::new();
-        for aggregate in block.attestations().iter().filter(|aggregate| aggregate.slot() == slot) {
+        attestations_with_voters(block, slot, |aggregate| {
             let mut validators = aggregate.voters(committees)?;
             validators.retain(|validator| own.contains_key(validator));
-            if !validators.is_empty() {
-                found.push(IncludedAttestation {
-                    included_in: block.slot(),
-                    data: aggregate.data(),
-                    validators,
-                });
-            }
-        }
-        Some(found)
+            Some(validators)
+        })
     }
 }
