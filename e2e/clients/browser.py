@@ -9,7 +9,7 @@ import urllib.request
 from typing import Any
 
 # WebDriver's codes of keys without a character.
-TAB, ENTER, LEFT = "\ue004", "\ue007", "\ue012"
+TAB, ENTER, LEFT, UP, DOWN = "\ue004", "\ue007", "\ue012", "\ue013", "\ue015"
 FLAGS = [
     "--headless",
     "--disable-gpu",

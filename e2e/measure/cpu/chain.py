@@ -59,6 +59,8 @@ class Chain:
     def __init__(self, pubkeys: list[str], first_duty: int) -> None:
         self.pubkeys = dict(enumerate(pubkeys, FIRST_INDEX))
         self.first_duty = first_duty
+        # The indices of the validators whose exit is weeks away.
+        self.exiting: set[int] = set()
 
         self.head = int(now()) - 1
         self.announced_at: dict[int, float] = {}

@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum, auto
 from pathlib import Path
@@ -46,14 +47,14 @@ def clean_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not setting.search(name)}
 
 
-def create_keys(phalanx: Path, size: int, work: Path) -> Path:
+def create_keys(phalanx: Path, size: int, work: Path, network: Sequence[str] = ("--network=hoodi",)) -> Path:
     """Returns a directory with the files of four nodes."""
     keys = work / f"keys-{size}"
     command = [
         str(phalanx),
         "create",
         "cluster",
-        "--network=hoodi",
+        *network,
         f"--num-validators={size}",
         "--insecure-keys",
         "--deposit-amounts=32",

@@ -200,7 +200,13 @@ def validator_entry(chain: Chain, index: int) -> Json:
         "exit_epoch": FAR_FUTURE_EPOCH,
         "withdrawable_epoch": FAR_FUTURE_EPOCH,
     }
-    return {"index": index, "balance": 32_010_000_000, "status": "active_ongoing", "validator": fields}
+    status = "active_ongoing"
+    if index in chain.exiting:
+        exit_epoch = chain.head // EPOCH_SLOTS + 5_000
+        fields |= {"exit_epoch": exit_epoch, "withdrawable_epoch": exit_epoch + 256}
+        status = "active_exiting"
+
+    return {"index": index, "balance": 32_010_000_000, "status": status, "validator": fields}
 
 
 @functools.lru_cache(64)
