@@ -151,7 +151,7 @@ impl ChainClient {
         (next.start().0..=next.end().0).filter_map(|slot| preferred.latest(Slot(slot))).collect()
     }
 
-    fn is_gloas(&self) -> bool {
+    pub(crate) fn is_gloas(&self) -> bool {
         let spec = &self.config.spec;
         spec.fork_at(spec.epoch_of(self.current_slot())) >= Fork::Gloas
     }
