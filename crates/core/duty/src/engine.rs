@@ -180,7 +180,7 @@ pub struct Engine {
     /// lists of what each supports, which Charon calls the priority protocol.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
-    gathers_proofs: bool,
+    gathering: unanimous::Gathering,
     /// The running background jobs that verify or combine signatures, each with the slot in which it started.
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
@@ -276,7 +276,7 @@ impl Engine {
             plural_readers: BTreeMap::new(),
             common: None,
             selections: Selections::default(),
-            gathers_proofs: false,
+            gathering: unanimous::Gathering::default(),
             jobs: BTreeMap::new(),
             next_job: 0,
             swept: Slot(0),
@@ -309,7 +309,7 @@ impl Engine {
             }
             Input::Builders(builders) => self.config.builders = builders,
             Input::TakesBuilders(takes_builders) => self.config.takes_builders = takes_builders,
-            Input::GathersProofs(gathers_proofs) => self.gathers_proofs = gathers_proofs,
+            Input::GathersProofs(is_allowed) => self.gathering.is_allowed = is_allowed,
             Input::Slashed(slashed) => self.handle_seen_slashings(slashed, out),
             Input::Brake(stored) => self.handle_stored_brake(stored, out),
             Input::SharesContradicted(are_contradicted) => {

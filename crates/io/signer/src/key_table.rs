@@ -234,6 +234,10 @@ impl KeyTable {
         let Verification::IfAggregator { committee_length } = item.verification else {
             return Shortcut::NotAllowed;
         };
+        if !(1..).zip(&item.partials).all(|(number, (share, _))| usize::from(share.number()) == number) {
+            return Shortcut::NotAllowed;
+        }
+
         let own = item.partials.iter().find_map(|(share, bytes)| {
             Some((bytes, PartialSignature::new(*share, self.decoded.lock().get(bytes)?.signature)))
         });

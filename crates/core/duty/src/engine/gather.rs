@@ -243,6 +243,10 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let Some((_, Job::Combine { duty, assignments, since })) = self.jobs.remove(&job) else { return };
+        if outcomes.iter().any(|outcome| !outcome.culprits.is_empty()) {
+            self.pause_gathering();
+        }
+
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let mut complete = Vec::new();
         for (assignment, outcome) in assignments.into_iter().zip(outcomes) {

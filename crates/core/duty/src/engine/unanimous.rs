@@ -1,6 +1,8 @@
 //! Lets attesters' selection proofs wait for every node's partial. If threshold + f partials lie on one polynomial, a threshold of them
 //! are honest, so the proof is right without a pairing check.
 
+use eth::Slot;
+
 use super::Engine;
 use crate::state::PlannedStep;
 use crate::window::after;
@@ -9,7 +11,21 @@ use crate::{Assignment, Combine, Duty, DutyKind, Output, Verification};
 /// A proof for a nearer slot does not wait, because the beacon node needs time to join the aggregator's subnet.
 const SLOTS_AHEAD: u64 = 4;
 
+/// How long proofs stop waiting after a wrong partial. A liar could otherwise force a search for each validator, by sending last.
+const PAUSE_EPOCHS: u64 = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct Gathering {
+    pub(super) is_allowed: bool,
+    paused_until: Slot,
+}
+
 impl Engine {
+    pub(super) fn pause_gathering(&mut self) {
+        let slots = PAUSE_EPOCHS * self.window.spec().slots_per_epoch;
+        self.gathering.paused_until = Slot(self.slot_at(self.now).0.saturating_add(slots));
+    }
+
     pub(super) fn may_wait_for_all(&self, duty: Duty) -> bool {
         self.can_skip_pairing(duty)
             && duty.slot.0 >= self.slot_at(self.now).0.saturating_add(SLOTS_AHEAD)
@@ -19,7 +35,8 @@ impl Engine {
     fn can_skip_pairing(&self, duty: Duty) -> bool {
         let nodes = self.config.peers;
         let needed = self.config.threshold + qbft::faults(nodes).max(1);
-        self.gathers_proofs
+        self.gathering.is_allowed
+            && self.slot_at(self.now) >= self.gathering.paused_until
             && duty.kind == DutyKind::PrepareAggregator
             && (needed..=bls::MOST_UNANIMOUS).contains(&nodes)
     }

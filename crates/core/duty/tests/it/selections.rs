@@ -1,5 +1,6 @@
 //! Selection proofs: partial ones in, complete ones out.
 
+use bls::ShareIndex;
 use duty::{ClientQuery, ConsensusRules, DutyKind, Input, PartialSet, Reason, Signed};
 use eth::{AggregatorQuery, CommitteeIndex, Epoch, Slot, SubcommitteeIndex, ValidatorIndex};
 
@@ -75,6 +76,25 @@ fn a_node_that_signs_no_proofs_delays_them_by_a_quarter_slot() {
     assert_eq!(known_proofs(&world, 0), 0);
     world.run_until(world.at(0, 4_500));
     assert_eq!(known_proofs(&world, 0), 8);
+}
+
+#[test]
+fn after_a_wrong_partial_no_proof_waits() {
+    let mut world = gathering();
+    (0..3).for_each(|node| send_request(&mut world, node, 8..9));
+    world.run_until(world.at(0, 1_500));
+
+    let (_, mut set) = world.nodes[1].sent_partials[0].clone();
+    set.partials.values_mut().for_each(|partial| partial.share = ShareIndex::new(4).expect("an index"));
+    world.checks.liars.insert(3);
+    world.inject(0, Input::Partials { from: world.peer(3), set });
+    world.run_until(world.at(0, 2_000));
+    assert_eq!((known_proofs(&world, 0), world.faults(0).len()), (1, 1));
+
+    (0..3).for_each(|node| send_request(&mut world, node, 9..16));
+    world.run_until(world.at(0, 2_500));
+
+    assert_eq!((known_proofs(&world, 0), known_proofs(&world, 1)), (8, 0));
 }
 
 #[test]
