@@ -44,8 +44,8 @@ use url::Url;
 
 pub(crate) use backup::{Backup, Restore};
 pub(crate) use changes::{
-    Approve, Approver, Changes, Chosen, Decline, Delimiter, ExitFiles, FeeTable, InviteFlags, Suggest,
-    SuggestFlags,
+    Approve, Approver, Changes, Chosen, Decline, Delimiter, ExistingKeys, ExitFiles, FeeTable, InviteFlags,
+    Suggest, SuggestFlags,
 };
 pub(crate) use cluster_files::{
     Cluster, ClusterMerge, ClusterShow, ClusterSign, ClusterTypedData, ClusterVerify, Wallets,

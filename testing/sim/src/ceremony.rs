@@ -29,7 +29,10 @@ pub use invariant::Invariant;
 pub use lies::{CeremonyLie, LyingOperator};
 pub use signer::Signer;
 pub use signing::{ceremony_key, drawn_key, sign};
-pub use simulation::{Delivery, Interceptor, Node, Simulation, cluster, encode, new_operator, randomness};
+pub use simulation::{
+    Delivery, Interceptor, Node, Simulation, cluster, encode, existing_validator, import, new_operator,
+    randomness,
+};
 use world::World;
 
 /// The result of a simulated ceremony.

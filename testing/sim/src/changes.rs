@@ -47,7 +47,7 @@ pub struct Outcome {
 /// Runs the world of this seed. With a flaw, its honest nodes break a rule.
 pub fn run(seed: u64, flaw: Option<Flaw>, is_traced: bool) -> Outcome {
     static CLUSTERS: [LazyLock<NewCluster>; 2] =
-        [LazyLock::new(|| ceremony::cluster(4, 1)), LazyLock::new(|| ceremony::cluster(7, 1))];
+        [LazyLock::new(|| ceremony::cluster(4, 2)), LazyLock::new(|| ceremony::cluster(7, 2))];
     let mut random = Random::new(seed ^ 0x00c4_a96e);
     let cluster = &*CLUSTERS[usize::from(random.one_in(4))];
     let mut world = World::new(cluster, random, flaw, is_traced);

@@ -1,5 +1,5 @@
-//! Simulates the lifecycle of a cluster epoch by epoch: changes, backups, restores, snapshots, exits, exports, the brake, kills, failing
-//! disks, home networks without an open port, and a liar (docs/protocol/simulator.md).
+//! Simulates the lifecycle of a cluster epoch by epoch: changes, backups, restores, snapshots, exits, imports, exports, the brake, kills,
+//! failing disks, home networks without an open port, and a liar (docs/protocol/simulator.md).
 //!
 //! Each node runs the production `reconfiguration::start`, `reconfiguration::switch` and `reconfiguration::lifecycle::Lifecycle`, with its
 //! replacement proofs, share bundles, waits and ledger. Ceremonies and duties are abstract, disks are plain values, and backups are copies
@@ -16,6 +16,7 @@ mod homes;
 mod invariant;
 mod links;
 mod network;
+mod other_clients;
 mod process;
 mod start;
 mod traces;

@@ -28,8 +28,8 @@ pub(crate) fn sweep(range: &Range) -> bool {
         outcomes.iter().filter(|(seed, (has_failed, _))| *has_failed && one(**seed, false)).count();
     let sum = |count: fn(&Counts) -> u64| outcomes.values().map(|(_, counts)| count(counts)).sum::<u64>();
     println!(
-        "{} worlds from seed {} in {seconds:.1} s on {} threads; {} changes, {} validators removed, {} handed over, {} restores, {} snapshots, \
-         {} parcels taken, {} ends learned, {} deletions of former shares, {} kills, {} slashings, {} void ends; \
+        "{} worlds from seed {} in {seconds:.1} s on {} threads; {} changes, {} validators removed, {} handed over, {} imported, {} returned, \
+         {} nodes that barred one, {} restores, {} snapshots, {} parcels taken, {} ends learned, {} deletions of former shares, {} kills, {} slashings, {} void ends; \
          {} worlds with an exit, {} worlds with two thresholds beyond the stated limits; {failures} failures",
         outcomes.len(),
         range.first,
@@ -37,6 +37,9 @@ pub(crate) fn sweep(range: &Range) -> bool {
         sum(|counts| counts.changes),
         sum(|counts| counts.removals),
         sum(|counts| counts.handed_over),
+        sum(|counts| counts.imports),
+        sum(|counts| counts.returns),
+        sum(|counts| counts.barred),
         sum(|counts| counts.restores),
         sum(|counts| counts.snapshots),
         sum(|counts| counts.share_bundles),

@@ -30,7 +30,7 @@ pub struct Definition {
     /// The operators. Their order determines the peer and share indices, and never changes.
     pub operators: Vec<OperatorEntry>,
     /// A UUID that identifies the cluster. The definition's hashes cover this exact string, so it must not be reformatted.
-    /// It ends with [the number of removals](Definition::removals), if there have been any.
+    /// It ends with the numbers of [removals](Definition::removals) and [imports](Definition::imports), if there have been any.
     pub uuid: String,
     /// The version of the format.
     pub version: FormatVersion,

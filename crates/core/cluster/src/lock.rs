@@ -88,14 +88,16 @@ impl Lock {
 
     /// Returns a hash that identifies the current set of key shares, computed from the public keys of the first validator's shares.
     ///
-    /// One validator is enough, because resharing replaces the shares of all validators at once. Removing validators changes the hash
-    /// too, so that nodes treat the earlier lock like one with replaced shares (docs/decisions/0021).
+    /// One validator is enough, because resharing replaces the shares of all validators at once. Removing or importing validators changes
+    /// the hash too, so that nodes treat the earlier lock like one with replaced shares (docs/decisions/0021).
     pub fn shares_hash(&self) -> Root {
         let shares = self.validators.iter().take(1).flat_map(|validator| &validator.shares);
         let mut bytes: Vec<u8> = shares.flat_map(|share| share.0.0).collect();
 
-        if let removals @ 1.. = self.definition.removals() {
-            bytes.extend(removals.to_be_bytes());
+        match (self.definition.removals(), self.definition.imports()) {
+            (0, 0) => {}
+            (removals, 0) => bytes.extend(removals.to_be_bytes()),
+            (removals, imports) => bytes.extend([removals, imports].map(u32::to_be_bytes).as_flattened()),
         }
         Root(crate::hash::hash_bytes(&bytes))
     }

@@ -170,6 +170,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             peer.lock_hash = Some(report.lock_hash);
             peer.is_able = report.is_able.filter(|_| peer.is_connected);
             peer.has_backup = report.has_backup;
+            peer.moves_validators = report.moves_validators;
         }
         peers.push(peer);
     }

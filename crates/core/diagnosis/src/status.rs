@@ -235,6 +235,9 @@ pub struct Peer {
     /// Whether the peer has a backup of all its key shares for the cluster lock that it uses. `None` if it does not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_backup: Option<bool>,
+    /// Whether the peer has reported that its software can remove validators and import existing ones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub moves_validators: bool,
 }
 
 /// The consensus protocol that the cluster's nodes use with each other, and the nodes that slow the cluster down.

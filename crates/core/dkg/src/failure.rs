@@ -103,6 +103,9 @@ pub enum Cause {
     /// ceremony.
     #[error("it reshared something other than its old key share for validator {0}")]
     OldShare(u32),
+    /// The dealer of an import split another key than the approved one. The field is the validator's index in the key ceremony.
+    #[error("the key it split for validator {0} does not match the approved public key")]
+    ImportedKey(u32),
     /// At least `threshold` operators have complained that the same dealer (an operator that distributes shares) sent them no valid share.
     /// That is too many for all of them to be lying. The field is the validator's index among those in the key ceremony.
     #[error(

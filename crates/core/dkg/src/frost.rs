@@ -7,15 +7,19 @@
 //!                          Send the public keys to all operators.
 //!            is_agreed()   Check that all operators have computed the same public keys.
 //! ```
+//!
+//! In an import, one dealer's polynomials go through the existing keys, and only they count. The other operators' commitments just make
+//! the ceremony's session unique.
 
 use bls::{Commitment, GroupPublicKey, Polynomial, PublicKey, SecretKey, are_proved, decode_keys};
+use cluster::hash::hash_bytes;
 use qbft::PeerIndex;
 
 use crate::commitment::{check_length, read_commitment};
 use crate::keys::Keys;
 use crate::per_operator::PerOperator;
 use crate::plan::share_index;
-use crate::{Announcement, Cause, Failure, FrostCommitment, FrostKey, Plan, Seed, Share};
+use crate::{Announcement, Cause, Digest, Failure, FrostCommitment, FrostKey, Import, Plan, Seed, Share};
 
 /// One node's state in the FROST key generation.
 #[derive(Debug)]
@@ -24,6 +28,7 @@ pub(crate) struct Frost {
     operators: Vec<PeerIndex>,
     threshold: u8,
     validators: u32,
+    import: Option<Import>,
     /// Our secret polynomials, one for each validator. They are kept so that shares can be resent to a peer that reconnects.
     polynomials: Vec<Polynomial>,
     commitments: PerOperator<Vec<Commitment>>,
@@ -41,6 +46,7 @@ impl Frost {
             operators: plan.participants().collect(),
             threshold: plan.threshold(),
             validators: plan.validators(),
+            import: plan.import().cloned(),
             polynomials: Vec::new(),
             commitments: PerOperator::default(),
             shares: PerOperator::default(),
@@ -50,12 +56,16 @@ impl Frost {
     }
 
     /// Generates our secret polynomials, and returns their commitments with proofs.
-    pub(crate) fn deal(&mut self, seed: &Seed) -> Result<Announcement, bls::Error> {
+    pub(crate) fn deal(&mut self, plan: &Plan, seed: &Seed) -> Result<Announcement, bls::Error> {
         let me = share_index(self.me);
         let mut announced = Vec::new();
         let mut commitments = Vec::new();
         for validator in 0..self.validators {
-            let polynomial = Polynomial::random(self.threshold, &mut seed.stream("polynomial", validator))?;
+            let mut randomness = seed.stream("polynomial", validator);
+            let polynomial = match plan.full_key(validator) {
+                Some(key) => Polynomial::through(key, self.threshold, &mut randomness)?,
+                None => Polynomial::random(self.threshold, &mut randomness)?,
+            };
             let commitment = polynomial.commitment()?;
             let proof = polynomial.prove(&commitment, me, &mut seed.stream("proof", validator))?;
             let points = commitment.points().iter().map(PublicKey::to_bytes).collect();
@@ -175,6 +185,21 @@ impl Frost {
         &self.computed
     }
 
+    /// Returns a hash that identifies this run of an import, once every operator's random commitments have arrived.
+    pub(crate) fn session(&self) -> Option<Digest> {
+        if self.import.is_none() || !self.commitments.missing(self.operators()).is_empty() {
+            return None;
+        }
+
+        let points = self.commitments.iter().flat_map(|(_, commitments)| commitments[0].points());
+        Some(hash_bytes(&points.flat_map(PublicKey::to_bytes).collect::<Vec<u8>>()))
+    }
+
+    /// Whether this dealer's polynomials are part of the keys.
+    fn counts(&self, dealer: PeerIndex) -> bool {
+        self.import.as_ref().is_none_or(|import| import.dealer == dealer)
+    }
+
     /// Finds the earliest incomplete round, and returns the operators whose messages for that round are missing.
     pub(crate) fn missing(&self) -> Vec<PeerIndex> {
         let dealers = self.missing_deals();
@@ -196,10 +221,13 @@ impl Frost {
     /// Computes one validator's public keys and our secret share, from all dealers' commitments and shares.
     fn compute_keys(&self, validator: u32) -> Result<Keys, Failure> {
         let position = validator as usize;
+        let commitments = self.commitments.iter().filter(|(dealer, _)| self.counts(*dealer));
         let commitments: Vec<&Commitment> =
-            self.commitments.iter().map(|(_, commitments)| &commitments[position]).collect();
+            commitments.map(|(_, commitments)| &commitments[position]).collect();
         let summed_commitment = Commitment::sum(&commitments);
-        let summed_share = SecretKey::sum(self.shares.iter().map(|(_, shares)| &shares[position]));
+        let shares = self.shares.iter().filter(|(dealer, _)| self.counts(*dealer));
+        let summed_share = SecretKey::sum(shares.map(|(_, shares)| &shares[position]));
+
         // It is enough to check the sum of the shares against the sum of the commitments. Each dealer is checked separately only if the
         // sums do not match.
         let is_valid = match (&summed_commitment, &summed_share) {
@@ -216,6 +244,12 @@ impl Frost {
         let zero_share =
             |member| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
         let sum = summed_commitment.map_err(Failure::without_culprit)?;
+        if let Some(import) = &self.import
+            && sum.constant().to_bytes() != import.validators[position].0.0.0
+        {
+            return Err(Failure::by(import.dealer, Cause::ImportedKey(validator)));
+        }
+
         let secret = summed_share.map_err(|_| zero_share(self.me))?;
         let mut shares = Vec::new();
         for member in self.operators() {

@@ -46,7 +46,7 @@ impl KeyGeneration {
     ) -> Result<(), bls::Error> {
         match self {
             KeyGeneration::Frost(frost) => {
-                announcements.begin_broadcast(frost.deal(seed)?, out);
+                announcements.begin_broadcast(frost.deal(plan, seed)?, out);
                 out.extend(plan.others().map(|to| Output::Shares { to, shares: frost.shares_for(to) }));
             }
             KeyGeneration::Pedersen(pedersen) => {
@@ -124,10 +124,10 @@ impl KeyGeneration {
     }
 
     /// Returns a hash that identifies this run of the key generation. It covers the one-time public keys that the operators generate for
-    /// Pedersen's algorithm, so it is `None` until all have arrived. Always `None` for the FROST algorithm, which has no such keys.
+    /// Pedersen's algorithm, so it is `None` until all have arrived. FROST has such a hash only in an import.
     pub(crate) fn session(&self) -> Option<Digest> {
         match self {
-            KeyGeneration::Frost(_) => None,
+            KeyGeneration::Frost(frost) => frost.session(),
             KeyGeneration::Pedersen(pedersen) => pedersen.session(),
         }
     }

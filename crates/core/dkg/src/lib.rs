@@ -54,5 +54,5 @@ pub use message::{
     SignatureSet, SignedObject, Topic,
 };
 pub use output::{CeremonyResult, Output, RequestId};
-pub use plan::{Change, ChangeError, Compatibility, Plan, RunningCluster};
+pub use plan::{Change, ChangeError, Compatibility, Import, Plan, RunningCluster};
 pub use seed::Seed;

@@ -12,7 +12,7 @@ use qbft::PeerIndex;
 
 use crate::keys::Keys;
 
-pub use change::{Change, ChangeError, Compatibility, RunningCluster};
+pub use change::{Change, ChangeError, Compatibility, Import, RunningCluster};
 
 /// Describes who takes part in a ceremony, and what the ceremony produces.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub struct Plan {
 pub(crate) enum Purpose {
     /// Generate the keys for a new cluster.
     NewCluster,
-    /// Generate keys for additional validators of a running cluster, which keeps its existing shares.
+    /// Generate or import keys for additional validators of a running cluster, which keeps its existing shares.
     MoreValidators(Box<OldCluster>),
     /// Sign a lock that lacks some validators of a running cluster. The others keep their shares.
     FewerValidators(Box<OldCluster>),
@@ -60,6 +60,9 @@ pub(crate) struct OldCluster {
     /// The operators that join the cluster in this key ceremony, and so have no key shares yet.
     pub(crate) joining: Vec<PeerIndex>,
     pub(crate) compatibility: Compatibility,
+    pub(crate) import: Option<Import>,
+    /// The keys to import, in the order of `import`. Empty unless this node is the dealer.
+    pub(crate) full_keys: Vec<SecretKey>,
 }
 
 impl Plan {
@@ -149,18 +152,32 @@ impl Plan {
         self.cluster_to_reshare().is_some()
     }
 
-    /// Whether the ceremony generates validator keys.
+    /// Returns the existing keys that the ceremony splits, if it imports any.
+    pub fn import(&self) -> Option<&Import> {
+        if let Purpose::MoreValidators(old) = &self.purpose { old.import.as_ref() } else { None }
+    }
+
+    /// Returns the full key of the imported validator at this position, if this node has it.
+    pub(crate) fn full_key(&self, validator: u32) -> Option<&SecretKey> {
+        if let Purpose::MoreValidators(old) = &self.purpose {
+            old.full_keys.get(validator as usize)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the ceremony generates or imports validator keys.
     pub(crate) fn makes_keys(&self) -> bool {
         matches!(self.purpose, Purpose::NewCluster | Purpose::MoreValidators(_))
     }
 
     /// Whether the nodes switch to the new lock together (a *handover*): the operators agree on the last epoch in which the old lock may
-    /// sign. That applies to a resharing, and to a removal of validators.
+    /// sign. That applies to a resharing, and to a removal or an import of validators.
     ///
     /// A resharing has no handover if any operator might run Charon, Obol's distributed validator client. In that case, all nodes must be
     /// stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
     pub fn has_handover(&self) -> bool {
-        !self.makes_keys() && self.is_phalanx_only()
+        (!self.makes_keys() || self.import().is_some()) && self.is_phalanx_only()
     }
 
     /// Whether all participants are known to run Phalanx, and not Charon. Always false for a new cluster, whose clients are unknown.

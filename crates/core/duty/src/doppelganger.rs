@@ -16,8 +16,12 @@
 //!
 //! A peer that is about to switch to new shares does not count towards that threshold. It will stop using the old shares, whereas this node
 //! would carry on.
+//!
+//! If all operators restore backups from before a removal of validators, only the chain shows the removal: some validators keep attesting
+//! while the others are silent. The former are *barred*. They never pass for being quiet, because their new client may just have an outage.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
@@ -26,6 +30,10 @@ use slashing::Rejection;
 
 use crate::window::Window;
 use crate::{DutyKind, Reason};
+
+/// A validator is barred only after it has attested in so many epochs in a row. One is too few: a cluster that fails in the middle of an
+/// epoch also leaves some validators silent.
+const BARRING_EPOCHS: u64 = 2;
 
 /// Whether a beacon node may take messages of this kind as a sign that the validator is live. The Beacon API allows that for any message,
 /// and Lighthouse and Lodestar do so for aggregates.
@@ -61,7 +69,15 @@ struct Unchecked {
     is_found: bool,
     /// Whether the validator was still awaiting activation at the last assessment.
     is_inactive: bool,
+    is_barred: bool,
     signing_peers: BTreeSet<PeerIndex>,
+}
+
+impl Unchecked {
+    fn since(quiet_from: Epoch) -> Unchecked {
+        let signing_peers = BTreeSet::new();
+        Unchecked { quiet_from, is_found: false, is_inactive: false, is_barred: false, signing_peers }
+    }
 }
 
 /// The wait of a restored node.
@@ -72,6 +88,37 @@ struct RestoreWait {
     verified: BTreeMap<PeerIndex, Epoch>,
     /// The peers that may be about to switch to new key shares.
     doubted: BTreeSet<PeerIndex>,
+    /// The first epoch of the current run of searched epochs in which every operator ran this node's lock.
+    confirmed_from: Epoch,
+    /// The validators that have attested since the wait began, each with its latest run of consecutive epochs.
+    attested: BTreeMap<GroupKey, RangeInclusive<Epoch>>,
+}
+
+impl RestoreWait {
+    fn note_attested(&mut self, key: GroupKey, epoch: Epoch) {
+        let run = self.attested.entry(key).or_insert(epoch..=epoch);
+        let (first, last) = (*run.start(), *run.end());
+
+        if epoch > after(last) {
+            *run = epoch..=epoch;
+        } else if after(epoch) >= first {
+            *run = first.min(epoch)..=last.max(epoch);
+        }
+    }
+
+    /// Whether one validator has attested in all these epochs, while another that was on duty has never been seen.
+    fn shows_removal(
+        &self,
+        epochs: RangeInclusive<Epoch>,
+        mut on_duty: impl Iterator<Item = GroupKey>,
+    ) -> bool {
+        let is_steady =
+            |run: &RangeInclusive<Epoch>| run.contains(epochs.start()) && run.contains(epochs.end());
+
+        self.confirmed_from <= *epochs.start()
+            && self.attested.values().any(is_steady)
+            && on_duty.any(|key| !self.attested.contains_key(&key))
+    }
 }
 
 /// What a synced beacon node reports about the cluster's validators in one epoch.
@@ -105,15 +152,11 @@ impl DoppelgangerCheck {
         }
 
         let next = after(window.spec().epoch_of(window.slot_at(now)));
-        let unchecked = |key| {
-            let signing_peers = BTreeSet::new();
-            (key, Unchecked { quiet_from: next, is_found: false, is_inactive: false, signing_peers })
-        };
         Some(DoppelgangerCheck {
             needed_epochs: epochs,
             next,
             requested: None,
-            unchecked: validators.into_iter().map(unchecked).collect(),
+            unchecked: validators.into_iter().map(|key| (key, Unchecked::since(next))).collect(),
             found: BTreeSet::new(),
             restore: None,
             has_signing_peers: false,
@@ -122,13 +165,30 @@ impl DoppelgangerCheck {
 
     /// Adds the wait of a restored node, which holds back all validators.
     pub fn wait_after_restore(&mut self) {
-        self.restore =
-            Some(RestoreWait { quiet_from: self.next, verified: BTreeMap::new(), doubted: BTreeSet::new() });
+        self.restore = Some(RestoreWait {
+            quiet_from: self.next,
+            verified: BTreeMap::new(),
+            doubted: BTreeSet::new(),
+            confirmed_from: self.next,
+            attested: BTreeMap::new(),
+        });
     }
 
     /// Lets all validators pass that are not in `unchecked`.
-    pub(crate) fn limit_to(&mut self, unchecked: &BTreeSet<GroupKey>) {
+    pub fn limit_to(&mut self, unchecked: &BTreeSet<GroupKey>) {
         self.unchecked.retain(|key, _| unchecked.contains(key));
+    }
+
+    /// Keeps the unchecked validators among `barred` from passing for being quiet.
+    pub fn bar(&mut self, barred: &BTreeSet<GroupKey>) {
+        for (_, validator) in self.unchecked.iter_mut().filter(|(key, _)| barred.contains(key)) {
+            (validator.is_barred, validator.is_found) = (true, true);
+        }
+    }
+
+    /// Returns the validators that seem to have been handed over.
+    pub fn barred(&self) -> impl Iterator<Item = GroupKey> {
+        self.unchecked.iter().filter(|(_, validator)| validator.is_barred).map(|(key, _)| *key)
     }
 
     /// Whether the node may sign for all validators.
@@ -136,16 +196,18 @@ impl DoppelgangerCheck {
         self.unchecked.is_empty() && self.restore.is_none()
     }
 
-    pub(crate) fn is_restored(&self) -> bool {
+    /// Whether the wait of a restored node holds back all validators.
+    pub fn is_restored(&self) -> bool {
         self.restore.is_some()
     }
 
     /// Whether the node must not sign for this validator yet.
-    pub(crate) fn holds(&self, key: &GroupKey) -> bool {
+    pub fn holds(&self, key: &GroupKey) -> bool {
         self.is_restored() || self.unchecked.contains_key(key)
     }
 
-    pub(crate) fn unchecked(&self) -> impl ExactSizeIterator<Item = GroupKey> {
+    /// Returns the validators that have not passed, including the barred ones.
+    pub fn unchecked(&self) -> impl ExactSizeIterator<Item = GroupKey> {
         self.unchecked.keys().copied()
     }
 
@@ -178,7 +240,11 @@ impl DoppelgangerCheck {
     }
 
     /// Records that a block includes this validator's attestation for `epoch`.
-    pub(crate) fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
+    pub fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
+        if let Some(restore) = &mut self.restore {
+            restore.note_attested(key, epoch);
+        }
+
         let validator = self.unchecked.get_mut(&key).map(|validator| &mut validator.quiet_from);
         let restore = self.restore.as_mut().map(|restore| &mut restore.quiet_from);
         for quiet_from in validator.into_iter().chain(restore) {
@@ -192,38 +258,81 @@ impl DoppelgangerCheck {
 
     /// Assesses the requested epoch, and lets the validators pass that have been quiet for long enough. An epoch is not quiet if it was not
     /// searched, or if `liveness` is unknown. Returns the waiting validators that were found attesting.
-    pub fn assess(&mut self, liveness: Option<&Liveness>) -> BTreeSet<GroupKey> {
+    ///
+    /// `on_duty` are the validators that have to attest at present.
+    pub fn assess(
+        &mut self,
+        liveness: Option<&Liveness>,
+        on_duty: impl Iterator<Item = GroupKey>,
+    ) -> BTreeSet<GroupKey> {
         let is_known = self.requested.take() == Some(true) && liveness.is_some();
         let none = Liveness::default();
-        let Liveness { live, inactive } = liveness.unwrap_or(&none);
-        self.next = after(self.next);
+        let liveness = liveness.unwrap_or(&none);
+        let Liveness { live, inactive } = liveness;
+        let epoch = self.next;
+        self.next = after(epoch);
 
         let mut found = std::mem::take(&mut self.found);
         found.extend(live);
         found.retain(|key| self.holds(key));
 
+        self.assess_restore(epoch, is_known, liveness, on_duty);
+
         let (next, needed_epochs) = (self.next, self.needed_epochs);
-        let passes = |quiet_from: &mut Epoch, is_quiet: bool| {
-            if !is_quiet {
-                *quiet_from = next.max(*quiet_from);
-            }
-            next.0 >= quiet_from.0.saturating_add(needed_epochs)
-        };
-        self.restore.take_if(|restore| passes(&mut restore.quiet_from, is_known && live.is_empty()));
         self.unchecked.retain(|key, validator| {
             validator.is_found |= found.contains(key);
             validator.is_inactive = inactive.contains(key);
-            !passes(&mut validator.quiet_from, is_known && !validator.is_inactive && !live.contains(key))
+            if !is_known || validator.is_inactive || live.contains(key) {
+                validator.quiet_from = next.max(validator.quiet_from);
+            }
+            validator.is_barred || next.0 < validator.quiet_from.0.saturating_add(needed_epochs)
         });
         found
     }
 
+    /// Ends the wait of a restored node if the chain is quiet, or shows a removal. No peer vouches for the validators then, so those that
+    /// another client may have stay in the check.
+    fn assess_restore(
+        &mut self,
+        epoch: Epoch,
+        is_known: bool,
+        Liveness { live, inactive }: &Liveness,
+        on_duty: impl Iterator<Item = GroupKey>,
+    ) {
+        let (next, Some(restore)) = (self.next, &mut self.restore) else { return };
+        live.iter().for_each(|key| restore.note_attested(*key, epoch));
+        if !is_known || !live.is_empty() {
+            restore.quiet_from = next.max(restore.quiet_from);
+        }
+        if !is_known || !restore.doubted.is_empty() {
+            restore.confirmed_from = next;
+        }
+
+        let is_quiet = next.0 >= restore.quiet_from.0.saturating_add(self.needed_epochs);
+        let watched = Epoch(next.0.saturating_sub(self.needed_epochs.max(BARRING_EPOCHS)))..=epoch;
+        let barred: BTreeSet<GroupKey> = if is_quiet {
+            BTreeSet::new()
+        } else if restore.shows_removal(watched, on_duty.filter(|key| !inactive.contains(key))) {
+            restore.attested.keys().copied().collect()
+        } else {
+            return;
+        };
+
+        self.restore = None;
+        for key in barred.iter().chain(inactive) {
+            self.unchecked.entry(*key).or_insert_with(|| Unchecked::since(next));
+        }
+        self.bar(&barred);
+    }
+
     /// Records that `peer` has sent a partial signature that a node in its own check would have held back. The validator passes once more
-    /// than `faults` peers have done so.
-    pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, key: &GroupKey, faults: usize) {
+    /// than `faults` peers have done so. A barred one needs `threshold` peers, which can sign without this node.
+    pub fn note_signing_peer(&mut self, peer: PeerIndex, key: &GroupKey, faults: usize, threshold: usize) {
         let Some(validator) = self.unchecked.get_mut(key) else { return };
         validator.signing_peers.insert(peer);
-        if validator.signing_peers.len() > faults {
+
+        let needed = if validator.is_barred { threshold } else { faults + 1 };
+        if validator.signing_peers.len() >= needed {
             self.unchecked.remove(key);
             self.has_signing_peers = true;
         }

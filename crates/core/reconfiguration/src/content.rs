@@ -11,6 +11,7 @@ use eth::{Address, Epoch, ValidatorIndex, ValidatorRegistration, VoluntaryExit};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
+use crate::import::Import;
 use crate::limits::{
     ADDRESS_CHARACTERS, ADDRESSES, CLOCK_TOLERANCE_S, GROUPS, NEW_VALIDATORS, NEWCOMERS,
     RECIPIENT_CHARACTERS, VALIDATORS,
@@ -56,6 +57,8 @@ pub enum Content {
     /// Adds validators, whose keys a key ceremony generates. Each entry gives a number of new validators, with their fee recipient and
     /// withdrawal address.
     Validators(Vec<NewValidators>),
+    /// Adds validators whose keys already exist. The other validators keep their key shares.
+    ImportValidators(Import),
     /// Removes the validators at these positions from the lock. The other validators keep their key shares.
     RemoveValidators(Vec<u32>),
     /// Resharing: new key shares for the same operators.
@@ -288,6 +291,7 @@ impl Content {
             | Content::ExitFiles { .. }
             | Content::Builders(_) => return Ok(None),
             Content::Validators(groups) => dkg::Change::AddValidators(new_addresses(groups)?),
+            Content::ImportValidators(import) => import.change(),
             Content::RemoveValidators(positions) => {
                 dkg::Change::RemoveValidators(positions.iter().map(|position| *position as usize).collect())
             }
@@ -326,6 +330,9 @@ impl Content {
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
     pub fn check(&self, lock: &Lock, created: u64) -> Result<Needed, Rejection> {
+        if let Content::ImportValidators(import) = self {
+            import.check(lock, created)?;
+        }
         if let Some((_, dealers)) = self.check_ceremony(lock)? {
             return Ok(Needed { count: dealers.len(), operators: dealers.into_iter().collect() });
         }
@@ -387,6 +394,9 @@ impl Content {
                 own == others
             }
             (Content::Builders(own), Content::Builders(others)) => own.builders == others.builders,
+            (Content::ImportValidators(own), Content::ImportValidators(others)) => {
+                (own.dealer, &own.validators) == (others.dealer, &others.validators)
+            }
             _ => self == other,
         }
     }

@@ -34,6 +34,7 @@ impl InEffect {
             // Only a new lock supersedes these, and the pool detects that itself.
             Content::ExitFiles { .. }
             | Content::Validators(_)
+            | Content::ImportValidators(_)
             | Content::RemoveValidators(_)
             | Content::NewShares
             | Content::ReplaceOperator { .. }

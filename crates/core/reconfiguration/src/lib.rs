@@ -23,6 +23,7 @@
 pub mod builders;
 pub mod exit_record;
 pub mod exits;
+pub mod import;
 pub mod lifecycle;
 pub mod limits;
 pub mod node_state;

@@ -425,8 +425,11 @@ impl Lifecycle {
         }
         let mut turn = self.turn.unwrap_or(Turn::new(next_own_slot));
         // The whole epoch is this node's turn.
-        let next_try = Slot(self.spec.slot_at_ns(facts.now.0).0 + 1);
-        let is_due = next.is_verified && self.poll_turn(&mut turn, next_own_slot, next_try, facts, step);
+        let after = |slot: Slot| Slot(slot.0 + 1);
+        let next_try = after(self.spec.slot_at_ns(facts.now.0));
+        let is_due = next.is_verified
+            && self.poll_turn(&mut turn, next_own_slot, next_try, facts, step)
+            && !self.move_to_quieter_turn(&mut turn, after, facts);
         self.turn = Some(turn);
         step.findings.waiting = Some(Waiting::Turn(turn.slot));
         is_due
@@ -457,7 +460,8 @@ impl Lifecycle {
         // Keep the turn that an earlier call has planned, if there is one.
         let mut turn = self.restart.unwrap_or(first_turn);
         let is_due = self.poll_turn(&mut turn, next_own_slot, next_own_slot, facts, step);
-        if is_due && !self.move_to_quieter_turn(&mut turn, now, facts) {
+        let own_slot_after = |slot| switch::own_slot(self.me, nodes, slot);
+        if is_due && !self.move_to_quieter_turn(&mut turn, own_slot_after, facts) {
             step.actions.push(Action::Restart);
         }
         step.findings.waiting = Some(Waiting::Restart(turn.slot));
@@ -465,16 +469,16 @@ impl Lifecycle {
     }
 
     /// If the cluster cannot sign during this node's restart, moves `turn` to the node's turn with the fewest duties, at most an epoch
-    /// after `now`. Returns whether it moved.
-    fn move_to_quieter_turn(&self, turn: &mut Turn, now: Slot, facts: &Facts<'_>) -> bool {
+    /// from now. `next` gives the turn after a slot. Returns whether it moved.
+    fn move_to_quieter_turn(&self, turn: &mut Turn, next: impl Fn(Slot) -> Slot, facts: &Facts<'_>) -> bool {
         if turn.is_quietest || !self.is_needed_for_threshold(facts) {
             return false;
         }
         turn.is_quietest = true;
 
-        let next = |slot: &Slot| Some(switch::own_slot(self.me, facts.operators.len(), *slot));
-        let turns =
-            successors(Some(now), next).take_while(|slot| slot.0 <= now.0 + self.spec.slots_per_epoch);
+        let now = self.spec.slot_at_ns(facts.now.0);
+        let turns = successors(Some(now), |slot| Some(next(*slot)))
+            .take_while(|slot| slot.0 <= now.0 + self.spec.slots_per_epoch);
         match switch::quietest_turn(turns, facts.proposals, facts.attestations) {
             Some(slot) if slot != now => {
                 *turn = Turn { slot, has_requested: false, ..*turn };

@@ -9,6 +9,11 @@ pub struct Departure {
     pub is_in_lock: bool,
     /// The epoch that the node recorded when it switched to a lock without the validator.
     pub last_epoch: Option<Epoch>,
+    /// The last epoch of the node's previous lock, if the cluster has imported keys since the removal. The validator may have returned and
+    /// left again, under locks that a restored node has skipped.
+    pub possible_return_until: Option<Epoch>,
+    /// Whether the node's latest backup has its present lock.
+    pub is_backed_up: bool,
 }
 
 /// Why the cluster may still sign for a validator.
@@ -20,6 +25,8 @@ pub enum StillSigned {
     UnknownLastEpoch,
     /// This epoch is the validator's last, and is not over.
     Until(Epoch),
+    /// All of the operator's backups may still list the validator, so a restore of the whole cluster would bring it back.
+    InBackup,
 }
 
 impl Departure {
@@ -33,7 +40,12 @@ impl Departure {
         }
 
         let last = self.last_epoch.ok_or(StillSigned::UnknownLastEpoch)?;
-        if now > last { Ok(last) } else { Err(StillSigned::Until(last)) }
+        let last = self.possible_return_until.map_or(last, |until| until.max(last));
+        if now <= last {
+            return Err(StillSigned::Until(last));
+        }
+
+        if self.is_backed_up { Ok(last) } else { Err(StillSigned::InBackup) }
     }
 }
 
@@ -42,9 +54,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_exported_only_after_the_switch_and_the_last_epoch() {
-        let left = Departure { is_in_lock: false, last_epoch: Some(Epoch(9)) };
+    fn a_share_is_exported_only_after_the_switch_the_last_epoch_and_a_backup() {
+        let left = Departure {
+            is_in_lock: false,
+            last_epoch: Some(Epoch(9)),
+            possible_return_until: None,
+            is_backed_up: true,
+        };
         assert_eq!(left.last_signed(Epoch(10)), Ok(Epoch(9)));
+        assert_eq!(
+            Departure { possible_return_until: Some(Epoch(30)), ..left }.last_signed(Epoch(40)),
+            Ok(Epoch(30))
+        );
+
+        assert_eq!(
+            Departure { is_backed_up: false, ..left }.last_signed(Epoch(10)),
+            Err(StillSigned::InBackup)
+        );
 
         assert_eq!(left.last_signed(Epoch(9)), Err(StillSigned::Until(Epoch(9))));
         assert_eq!(Departure { is_in_lock: true, ..left }.last_signed(Epoch(10)), Err(StillSigned::InLock));

@@ -26,7 +26,7 @@ const MOST_KEYS: usize = 16;
 
 /// Identifies a cluster lock, and gives its place in the cluster's sequence of locks.
 ///
-/// Every new lock either replaces the key shares or adds validators. A removal of validators counts as replacing the shares. So of two
+/// Every new lock either replaces the key shares or adds validators. A removal or an import counts as replacing the shares. So of two
 /// locks, the newer one is the lock whose key shares started signing later. If both started in the same epoch, the newer lock is the one
 /// with more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,9 @@ impl Content {
                 let added: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
                 format!("add {}", count(added, "validator"))
             }
+            Content::ImportValidators(import) => {
+                format!("import {}", count(import.validators.len(), "existing validator"))
+            }
             Content::RemoveValidators(positions) => format!("remove {}", count(positions.len(), "validator")),
             Content::NewShares => "reshare the validator keys".to_owned(),
             Content::ReplaceOperator { leaving, .. } => format!("replace {}", OperatorName::at(*leaving)),

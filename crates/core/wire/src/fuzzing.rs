@@ -56,6 +56,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         last_fork_epoch: Some(411_392),
         gloas_gaps: 0,
         repaired_slot: None,
+        moves_validators: false,
         ability: Some(crate::charon::Ability::Signs),
         sole_relays: Vec::new(),
         release: "0.8.0".to_owned(),

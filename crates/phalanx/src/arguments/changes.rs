@@ -57,11 +57,12 @@ pub(crate) enum Suggest {
     /// Only you receive the signed exits, one file per validator. Anyone with an exit file can exit that validator at any time. Run the
     /// command again if it was interrupted, or after adding validators.
     ExitFiles(ExitFiles),
-    /// Add validators
+    /// Add validators, with new or existing keys
     Validators {
-        /// Number of validators to add
-        count: u32,
-        /// Withdrawal address for the new validators [default: the cluster's, if it has only one]
+        /// Number of validators to add with new keys
+        #[arg(required_unless_present = "split_existing_keys", conflicts_with = "split_existing_keys")]
+        count: Option<u32>,
+        /// Withdrawal address for the new validators [default: the cluster's, if it has only one. For existing keys, the one on chain]
         #[arg(long, visible_alias = "withdrawal-addresses", value_name = "ADDRESS", value_parser = address)]
         withdrawal_address: Option<Address>,
         /// Fee recipient for the new validators [default: the one of the validators with that withdrawal address]
@@ -69,6 +70,8 @@ pub(crate) enum Suggest {
         fee_recipient_address: Option<Address>,
         #[command(flatten)]
         common: SuggestFlags,
+        #[command(flatten)]
+        existing: ExistingKeys,
     },
     /// Remove validators from the cluster. This does not exit them
     ///
@@ -114,6 +117,36 @@ pub(crate) enum Suggest {
         #[command(flatten)]
         common: SuggestFlags,
     },
+}
+
+/// The keystores and signing history of validators to import into a running cluster.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Existing keys")]
+pub(crate) struct ExistingKeys {
+    /// Split existing keys instead of creating new ones
+    #[arg(long, requires = "split_keys_dir")]
+    pub(crate) split_existing_keys: bool,
+    /// Directory containing the existing keystores (keystore-*.json with keystore-*.txt)
+    #[arg(long, value_name = "DIR", requires = "split_existing_keys")]
+    pub(crate) split_keys_dir: Option<PathBuf>,
+    /// File containing the password for existing keystores that have no password file
+    #[arg(long, value_name = "FILE", requires = "split_existing_keys")]
+    pub(crate) split_keys_password_file: Option<PathBuf>,
+    /// EIP-3076 files with the full signing history of the existing keys, comma-separated. Stop the validator clients before you export
+    /// these files
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "split_existing_keys",
+        conflicts_with = "no_signing_history"
+    )]
+    pub(crate) signing_history: Vec<PathBuf>,
+    /// Confirm that any existing keys with no signatures in --signing-history have never signed anything
+    #[arg(long, requires = "signing_history")]
+    pub(crate) others_never_signed: bool,
+    /// Confirm that the existing keys have never signed anything
+    #[arg(long, requires = "split_existing_keys")]
+    pub(crate) no_signing_history: bool,
 }
 
 /// A file with a fee recipient for each validator.

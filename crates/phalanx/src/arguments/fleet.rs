@@ -154,6 +154,20 @@ pub(crate) enum FleetSuggest {
         #[command(flatten)]
         consent: FleetConsent,
     },
+    /// Import validators with existing keys into one cluster, unless any cluster of the fleet already has them
+    #[command(mut_arg("split_existing_keys", |flag| flag.required(true)))]
+    Validators {
+        /// Withdrawal address for validators that have none on chain yet
+        #[arg(long, value_name = "ADDRESS", value_parser = address)]
+        withdrawal_address: Option<Address>,
+        /// Fee recipient for the validators [default: the one of the cluster's validators with the same withdrawal address]
+        #[arg(long, value_name = "ADDRESS", value_parser = address)]
+        fee_recipient_address: Option<Address>,
+        #[command(flatten)]
+        consent: FleetConsent,
+        #[command(flatten)]
+        existing: super::ExistingKeys,
+    },
     /// Remove validators from their clusters. This does not exit them
     #[command(group = clap::ArgGroup::new("wanted").required(true))]
     RemoveValidators {

@@ -12,6 +12,7 @@ mod decision;
 mod exit_directory;
 pub(super) mod exit_files;
 pub(super) mod fee_table;
+mod import;
 mod invite;
 mod list;
 pub(super) mod nicknames;
@@ -25,11 +26,14 @@ pub(super) use consent::summary::{Consequence, Summary};
 pub(super) use consent::{CheckedSuggestion, SAFE_DIGITS, print_for_decision, warn_if_short};
 pub(super) use decision::waiting;
 pub(crate) use decision::{approve, decline, retract};
+pub(super) use import::{OpenedKeys, present_and_expected};
 pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::{Draft, draft, draft_fee_table, draft_removal, keeps_the_builders};
+pub(super) use suggest::{
+    Addresses, Draft, draft, draft_fee_table, draft_import, draft_removal, keeps_the_builders,
+};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::ConsentFlags;

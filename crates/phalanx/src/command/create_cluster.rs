@@ -1,6 +1,6 @@
 //! `phalanx create cluster`: creates the keys and files of all nodes on one machine.
 
-mod split;
+pub(super) mod split;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -103,24 +103,11 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     let Some(directory) = &arguments.split_keys_dir else {
         bail!("--split-existing-keys needs --split-keys-dir")
     };
-    if arguments.signing_history.is_empty() && !arguments.no_signing_history {
-        bail!(
-            Explanation::new("splitting existing keys requires their signing history, or the validators could be slashed")
-                .help(
-                    "Stop every validator client that has these keys, export its slashing protection data (EIP-3076), and pass the \
-                     files with --signing-history"
-                )
-                .help("Use --no-signing-history only if the keys have never signed anything")
-        );
-    }
+    split::require_history(&arguments.signing_history, arguments.no_signing_history)?;
+
     let passphrase =
         passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
-    let keys = custody::load_directory_with(directory, passphrase.as_ref())?;
-    if keys.is_empty() {
-        bail!("no keystores (keystore-*.json) found in {}", directory.display());
-    }
-    let warnings = split::examine_directory(directory, &keys, arguments.no_signing_history)?;
-    terminal::warn(warnings);
+    let keys = split::load(directory, passphrase.as_ref(), arguments.no_signing_history)?;
     let (keys, files) = keys.into_iter().map(|loaded| (loaded.secret, loaded.path)).unzip();
     Ok((Secrets::Existing(keys), files))
 }
@@ -188,15 +175,7 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     if files.is_empty() {
         return Ok(directory::empty_history());
     }
-    let mut history = histories::read(files)?;
-    // A history file can be the response to a DELETE request of the keymanager API. If that response lists a key that could not be deleted,
-    // the validator client might still be signing with the key.
-    if let Some(failure) = histories::failed_deletions(files).first() {
-        bail!(Explanation::new(failure.to_string()).help(
-            "Permanently stop that validator client, then export the signing history for all its keys and use that export instead of \
-             this file"
-        ));
-    }
+    let mut history = split::read_history(files)?;
     // The history must belong to the cluster's network. If we do not know the network's genesis validators root, use the one that the
     // history states.
     let history_root = history.metadata.genesis_validators_root;

@@ -3,6 +3,7 @@
 mod backups;
 mod changes;
 mod fronts;
+mod imports;
 mod join;
 mod membership;
 mod newcomers;

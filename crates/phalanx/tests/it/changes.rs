@@ -5,6 +5,7 @@ mod approvals;
 mod builders;
 mod consequences;
 mod fee_tables;
+mod imports;
 mod newcomers;
 mod removals;
 mod reruns;

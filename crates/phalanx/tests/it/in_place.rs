@@ -6,6 +6,7 @@ mod builders;
 mod exit_files;
 mod first_day;
 mod fleet;
+mod import;
 mod removal;
 mod restored;
 mod snapshot;

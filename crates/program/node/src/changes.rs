@@ -263,6 +263,9 @@ impl Changes<'_> {
         for id in closed {
             // The consent and the signatures are in one file, which this call deletes.
             self.stored.drop_held_signatures(id);
+            if !self.recovery.context.is_sandboxed() {
+                store::keys_to_import::remove_if_unused(&self.recovery.context.config.data, now);
+            }
         }
     }
 

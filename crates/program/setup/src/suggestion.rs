@@ -11,6 +11,7 @@ use cluster::{Definition, Lock, OperatorName, ValidatorAddresses, shown_address}
 use diagnosis::lido;
 use diagnosis::tolerance::tolerance_of;
 use qbft::PeerIndex;
+use reconfiguration::import::{Import, ImportedValidator};
 use reconfiguration::{Content, Exiting, NewValidators};
 use staking::burn::{self, Money};
 
@@ -81,6 +82,18 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
             warnings.extend(burn::validator_warnings(chain, &new_addresses(groups)));
             warnings.extend(unknown_withdrawal_addresses(lock, groups));
         }
+        Content::ImportValidators(import) => {
+            lines.extend(import.validators.iter().map(|validator| {
+                format!(
+                    "{:.10}… with withdrawal address {} and fee recipient {}",
+                    validator.public_key.to_string(),
+                    shown_address(validator.withdrawal),
+                    shown_address(validator.fee_recipient)
+                )
+            }));
+            warnings.push(knows_full_keys(import));
+            warnings.extend(burn::validator_warnings(chain, &imported_addresses(import)));
+        }
         Content::RemoveValidators(positions) => {
             let keys: Vec<String> = positions.iter().map(|position| short_key(lock, *position)).collect();
             lines.push(format!("these validators will leave the cluster: {}", keys.join(", ")));
@@ -100,9 +113,9 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                 warnings.extend(whole_keys(&lock.definition, &after));
                 warnings.extend(lost_margin(&lock.definition, &after));
             }
-            warnings.extend(restarts_below_threshold(lock, content));
         }
     }
+    warnings.extend(restarts_below_threshold(lock, content));
 
     lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
     lines
@@ -116,6 +129,24 @@ pub fn new_addresses(groups: &[NewValidators]) -> Vec<ValidatorAddresses> {
         fee_recipient: group.fee_recipient.into(),
     };
     groups.iter().map(addresses).collect()
+}
+
+/// Returns the withdrawal address and fee recipient of each imported validator.
+pub fn imported_addresses(import: &Import) -> Vec<ValidatorAddresses> {
+    let addresses = |validator: &ImportedValidator| ValidatorAddresses {
+        withdrawal: validator.withdrawal.into(),
+        fee_recipient: validator.fee_recipient.into(),
+    };
+    import.validators.iter().map(addresses).collect()
+}
+
+/// Returns the warning that the cluster cannot protect imported validators from the operator who splits their keys.
+pub fn knows_full_keys(import: &Import) -> String {
+    format!(
+        "{} KNOWS THE FULL KEYS of these validators, and can exit them or get them slashed without the cluster. A slashing stops all of \
+         the cluster's validators until the operators resume them",
+        OperatorName::at(import.dealer)
+    )
 }
 
 /// Returns a warning for each group of new validators whose withdrawal address no existing validator has.
@@ -266,8 +297,17 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     ))
 }
 
-/// Returns a warning if the cluster depends on a departing operator while each other node restarts for the key ceremony.
+/// Returns a warning if the cluster may be unable to sign while a node restarts for the key ceremony.
 pub fn restarts_below_threshold(lock: &Lock, content: &Content) -> Option<String> {
+    let needs_every_node = lock.definition.operators.len() as u64 <= lock.definition.threshold;
+    if needs_every_node && content.changes_lock() {
+        return Some(
+            "this cluster needs every node, so it cannot sign while one restarts for this change. Each node picks a moment with few \
+             duties, but a slow restart can cost up to two epochs of duties"
+                .to_owned(),
+        );
+    }
+
     let operators = (0..=u8::MAX).map(PeerIndex).take(lock.definition.operators.len());
     let (leaving, staying): (Vec<_>, Vec<_>) = operators.partition(|operator| content.removes(*operator));
 
@@ -360,6 +400,10 @@ mod tests {
         lock.definition.operators.extend_from_within(..3);
         lock.definition.threshold = 5;
         assert_eq!(restarts_below_threshold(&lock, &removal), None);
+
+        lock.definition.threshold = 7;
+        let warning = restarts_below_threshold(&lock, &Content::RemoveValidators(vec![0]));
+        assert!(warning.is_some_and(|warning| warning.contains("needs every node")));
     }
 
     #[test]

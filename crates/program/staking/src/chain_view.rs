@@ -64,6 +64,19 @@ impl ChainView {
         Ok(ChainView { client, spec, validators: by_key.collect() })
     }
 
+    /// Fetches the on-chain state of validators outside the cluster. The result lacks those that are not on the chain.
+    ///
+    /// # Errors
+    /// No endpoint responds.
+    pub async fn others(
+        &self,
+        keys: impl Iterator<Item = GroupKey>,
+    ) -> Result<BTreeMap<GroupKey, Validator>, Error> {
+        let keys: Vec<_> = keys.map(|key| key.0).collect();
+        let validators = self.client.validators_by_pubkey(&keys).await?;
+        Ok(validators.into_iter().map(|validator| (GroupKey(validator.pubkey), validator)).collect())
+    }
+
     /// The current epoch.
     pub fn epoch(&self) -> Epoch {
         EpochClock::of(&self.spec).current_epoch()

@@ -30,12 +30,13 @@ use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 use declaration::Declaration;
 
-pub(crate) use markers::write_doppelganger_marker;
 pub use markers::{
-    awaits_doppelganger_check, begin_doppelganger_check, begin_doppelganger_check_at_import,
-    declare_after_charon, is_checking_any, needs_doppelganger_check, remove_charon_marker,
-    remove_doppelganger_marker, trace_of_phalanx, unchecked_validators, write_unchecked_validators,
+    awaits_doppelganger_check, barred_validators, begin_doppelganger_check,
+    begin_doppelganger_check_at_import, declare_after_charon, is_checking_any, needs_doppelganger_check,
+    remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx, unchecked_validators,
+    write_unchecked_validators,
 };
+pub(crate) use markers::{update_unchecked, write_doppelganger_marker};
 
 /// Checks that the node has a ledger (its slashing protection database), or a readable EIP-3076 signing history from which to create one.
 /// This does not prove that creating it will succeed. The ledger is not opened, and no file is written.

@@ -92,6 +92,9 @@ table! {
     /// The directory with the key shares of validators that were removed from the cluster. Only the operator deletes them.
     pub REMOVED_VALIDATORS = "removed-validators":
         place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Replaced, access: Closed;
+    /// The directory with the full keys of the validators that this operator has suggested importing. It exists until the change has ended.
+    pub KEYS_TO_IMPORT = "keys-to-import":
+        place: Ledger, shape: Directory, writer: Commands, backup: Omitted, switch: Removed, access: Closed;
     /// The operators' signed statements that a cluster lock has been replaced by a newer one. They prove to a node that still uses the old
     /// lock that it is outdated.
     pub REPLACEMENT_PROOFS = "lock-ends.json":

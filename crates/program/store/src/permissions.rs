@@ -104,9 +104,15 @@ impl SecretFiles {
             secrets.extend(self.passphrase.clone());
             secrets.extend(self.shares.iter().filter(is_loaded).map(|file| file.path.clone()));
             secrets.extend(
-                [names::NEXT, names::PREVIOUS_LOCKS, names::REMOVED_VALIDATORS, names::NAMED_FILES]
-                    .into_iter()
-                    .filter_map(unless_linked),
+                [
+                    names::NEXT,
+                    names::PREVIOUS_LOCKS,
+                    names::REMOVED_VALIDATORS,
+                    names::KEYS_TO_IMPORT,
+                    names::NAMED_FILES,
+                ]
+                .into_iter()
+                .filter_map(unless_linked),
             );
         }
 

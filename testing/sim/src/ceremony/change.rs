@@ -1,4 +1,4 @@
-//! Ceremonies that give a running cluster new shares, or remove a validator.
+//! Ceremonies that give a running cluster new shares, or remove or import a validator.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -11,8 +11,8 @@ use super::planned_fault::PlannedFault;
 use super::running_cluster::Cluster;
 use super::world::World;
 use super::{
-    CeremonyLie, End, Invariant, Outcome, Purpose, Signer, Simulation, cluster, draw_liars, invariant,
-    new_operator,
+    CeremonyLie, End, Invariant, Outcome, Purpose, Signer, Simulation, cluster, draw_liars, import,
+    invariant, new_operator,
 };
 use crate::world::fake::Random;
 
@@ -30,6 +30,8 @@ enum ChangeKind {
     Reshare,
     /// The cluster removes the validator at this position, which is one of two.
     RemoveValidator(usize),
+    /// This operator imports a validator.
+    ImportValidator(u8),
     /// Another operator replaces this one.
     Replace(u8),
     /// One operator joins.
@@ -56,6 +58,7 @@ impl Scenario {
         let what = match random.below(6) {
             0 if one % 2 == 1 => ChangeKind::RemoveValidator(usize::from(one / 2)),
             0 => ChangeKind::Reshare,
+            2 if nodes != 5 && one < 2 => ChangeKind::ImportValidator(one),
             1 | 2 => ChangeKind::Replace(one),
             3 => ChangeKind::Add,
             kind => ChangeKind::Remove { leaving: one, helps: kind == 5 },
@@ -63,8 +66,12 @@ impl Scenario {
         if matches!(what, ChangeKind::Remove { .. }) {
             nodes = nodes.max(4);
         }
-        // Charon does not raise the threshold when operators join, and cannot remove validators.
-        let is_mixed = random.one_in(8) && !matches!(what, ChangeKind::Add | ChangeKind::RemoveValidator(_));
+        // Charon does not raise the threshold when operators join, and cannot move validators.
+        let is_mixed = random.one_in(8)
+            && !matches!(
+                what,
+                ChangeKind::Add | ChangeKind::RemoveValidator(_) | ChangeKind::ImportValidator(_)
+            );
         Scenario { nodes, what, is_mixed }
     }
 
@@ -82,6 +89,7 @@ impl Scenario {
         let (change, joining) = match self.what {
             ChangeKind::Reshare => (Change::Reshare, None),
             ChangeKind::RemoveValidator(position) => (Change::RemoveValidators([position].into()), None),
+            ChangeKind::ImportValidator(dealer) => (import(dealer, &[1]), None),
             ChangeKind::Replace(leaving) => {
                 let leaving = PeerIndex(leaving);
                 (Change::ReplaceOperator { leaving, joining: record }, Some(leaving))

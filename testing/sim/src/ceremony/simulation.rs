@@ -144,7 +144,13 @@ impl Simulation {
             let (lock, network) = (running.lock.clone(), running.network.clone());
             Plan::change(RunningCluster { lock, shares, network, key }, change.clone(), compatibility)
         };
-        old.chain(new).filter_map(|node| plan(node).ok()).collect()
+        let with_keys = |plan: Plan| match plan.import() {
+            Some(import) if import.dealer == plan.me() => {
+                plan.with_full_keys((1..=3).map(existing_key).collect())
+            }
+            _ => plan,
+        };
+        old.chain(new).filter_map(|node| plan(node).ok()).map(with_keys).collect()
     }
 
     /// A ceremony with these plans. The old shares are of these keys.
@@ -442,4 +448,25 @@ pub(super) fn sender(input: &Input) -> Option<PeerIndex> {
 pub fn encode(content: Announcement) -> EncodedAnnouncement {
     let wire: Arc<[u8]> = format!("{content:?}").into_bytes().into();
     EncodedAnnouncement { content, digest: Sha256::digest(&wire).into(), wire }
+}
+
+/// A validator key that exists outside the cluster. The dealer of a simulated import has the keys 1 to 3.
+fn existing_key(number: u8) -> bls::SecretKey {
+    bls::SecretKey::from_wide_be(&[number; 16]).expect("not zero")
+}
+
+/// The public key of that validator.
+pub fn existing_validator(number: u8) -> GroupKey {
+    GroupKey(eth::PublicKeyBytes(existing_key(number).public_key().to_bytes()))
+}
+
+/// The change in which `dealer` imports the existing validators with these numbers.
+pub fn import(dealer: u8, numbers: &[u8]) -> Change {
+    let address = || eth::Address([7; 20]).into();
+    let addresses = cluster::ValidatorAddresses { fee_recipient: address(), withdrawal: address() };
+    Change::ImportValidators(dkg::Import {
+        dealer: PeerIndex(dealer),
+        validators: numbers.iter().map(|number| (existing_validator(*number), addresses.clone())).collect(),
+        registered_at: 2_000_000_000,
+    })
 }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use cluster::Enr;
 use eth::{Address, Epoch, SignatureBytes, ValidatorIndex};
 use qbft::PeerIndex;
+use reconfiguration::import::{Import, ImportedValidator};
 use reconfiguration::{Content, Exiting, FeeGroup, Id, NewValidators, Newcomer};
 
-use crate::ceremony::new_operator;
+use crate::ceremony::{existing_validator, new_operator};
 use crate::world::fake::{Random, hash};
 
 /// Any change of a cluster with so many nodes.
@@ -29,6 +30,15 @@ pub(super) fn draw(nodes: u8, now: u64, random: &mut Random) -> Content {
         5 | 6 => {
             let validators = vec![Exiting { position: 0, index: ValidatorIndex(7) }];
             Content::Exit { epoch: Epoch(random.number() % 1000), validators }
+        }
+        7 if one % 2 == 0 => Content::RemoveValidators(vec![random.below(2) as u32]),
+        7 => {
+            let validator = ImportedValidator {
+                public_key: existing_validator(1),
+                fee_recipient: address(random),
+                withdrawal: address(random),
+            };
+            Content::ImportValidators(Import { dealer: one, timestamp: now, validators: vec![validator] })
         }
         _ => fees(now, random),
     }

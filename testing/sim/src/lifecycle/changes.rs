@@ -8,7 +8,7 @@ use reconfiguration::{
 };
 
 use super::disk::{Disk, Journal, NextDirectory, hash};
-use super::world::{GivenUp, KEYS, Lock, Machine, World};
+use super::world::{GivenUp, KEYS, Lock, Machine, OtherClient, World};
 
 /// The most changes of a world.
 const MOST_LOCKS: usize = 8;
@@ -29,9 +29,9 @@ impl World {
             is_free
                 && !side
                 && !is_failing
-                && process
-                    .as_ref()
-                    .is_some_and(|process| process.check.is_none() && process.proofs.replacement().is_none())
+                && process.as_ref().is_some_and(|process| {
+                    !process.waits_after_restore() && process.proofs.replacement().is_none()
+                })
         };
         (own.len() == operators.len() && own.iter().all(is_ready)).then_some(own)
     }
@@ -44,11 +44,17 @@ impl World {
         let (mut operators, place) = (before.clone(), self.random.below(before.len()));
         let mut last_epoch = Some(Epoch(self.epoch.0 + 2));
         let mut validators = self.locks[present].validators.clone();
+        let mut imported = None;
         match self.random.below(7) {
             // One operator of two has too few shares for a ceremony.
             0 | 1 if operators.len() > 2 => operators[place] = newcomer,
             // Of three operators none may lie.
             2 | 3 if operators.len() > if self.liar.is_some() { 4 } else { 2 } => _ = operators.remove(place),
+            4 if place > 0 => {
+                let returning = self.other_clients.keys().find(|validator| !validators.contains(validator));
+                imported = returning.copied().or(Some(self.locks[0].validators.len() + next));
+                validators.extend(imported);
+            }
             2..=4 => operators.push(newcomer),
             5 => {
                 last_epoch = None;
@@ -60,6 +66,19 @@ impl World {
         let staying: Vec<usize> =
             operators.iter().copied().filter(|operator| *operator != newcomer).collect();
         let Some(machines) = self.ready(&staying).filter(|_| next <= MOST_LOCKS) else { return Vec::new() };
+        // A joining operator has no list of unchecked validators.
+        let is_checking =
+            |at: &usize| self.machines[*at].process.iter().any(|process| process.check.is_some());
+        if operators.contains(&newcomer) && machines.iter().any(is_checking) {
+            return Vec::new();
+        }
+
+        if let Some((validator, last)) = imported.zip(last_epoch) {
+            self.counts.imports += 1;
+            self.counts.returns += u64::from(self.exporters.remove(&validator).is_some());
+            let until = Epoch(last.0 + self.random.below(5) as u64);
+            self.other_clients.insert(validator, OtherClient::Previous { until });
+        }
         self.counts.removals += u64::from(validators.len() < generation.validators);
         let generation = Generation { validators: validators.len(), ..generation };
         let generation = match last_epoch {
@@ -81,6 +100,7 @@ impl World {
             .for_each(|leaver| leaver.disk.leaves_after = last_epoch.filter(|_| reads_pool));
         let removal = self.removal(present, &operators);
         let mut lock = Lock::new(generation, operators, validators);
+        lock.imports = self.locks[present].imports + usize::from(imported.is_some());
         lock.id = removal.as_ref().map_or(lock.id, SignedMessage::id);
         if lock.operators.contains(&newcomer) {
             let mut disk = Disk::new(newcomer, next, lock.new_ledger());

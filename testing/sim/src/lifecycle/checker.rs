@@ -101,13 +101,16 @@ impl World {
             }
         }
         self.attesting = attesting;
-        excused.into_iter().for_each(|lock| self.excuse(lock));
+        for lock in excused {
+            self.excuse(lock);
+            self.excuse_signing(lock, self.locks[lock].validators.clone());
+        }
         if is_warning_ignored {
             self.broken.get_or_insert(Invariant::WarnedNodeStops);
         }
     }
 
-    fn is_threshold(&self, lock: usize, signers: &[&Machine]) -> bool {
+    pub(super) fn is_threshold(&self, lock: usize, signers: &[&Machine]) -> bool {
         let lock = &self.locks[lock];
         let liar = self.liar.filter(|liar| lock.operators.contains(liar));
         let operators: BTreeSet<usize> =

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::GroupKey;
 use eth::{Epoch, Root, ValidatorIndex};
 use reconfiguration::exits::Dropped;
 use reconfiguration::node_state::{Markers, NodeState};
@@ -71,6 +72,9 @@ pub(super) struct Disk {
     pub(super) backed_up: BTreeSet<usize>,
     pub(super) is_restored: bool,
     pub(super) are_keys_watched: bool,
+    /// The validators that `keys-watched` lists. `None` stands for all.
+    pub(super) unchecked: Option<BTreeSet<GroupKey>>,
+    pub(super) barred: BTreeSet<GroupKey>,
     /// The lock whose shares the operator has confirmed, and when.
     pub(super) confirmed: Option<(usize, u64)>,
     /// The epoch after which the operator leaves the cluster, according to the suggestion pool.
@@ -127,6 +131,8 @@ impl Disk {
             backed_up: BTreeSet::new(),
             is_restored: false,
             are_keys_watched: false,
+            unchecked: None,
+            barred: BTreeSet::new(),
             confirmed: None,
             leaves_after: None,
             has_left: false,
@@ -179,6 +185,8 @@ impl Disk {
             secret: Some(number),
             is_restored: true,
             are_keys_watched: true,
+            unchecked: None,
+            barred: BTreeSet::new(),
             confirmed: None,
             leaves_after: None,
             unused: None,

@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{DutyKind, Liveness, waits};
+use duty::waits::DoppelgangerCheck;
+use duty::{DutyKind, waits};
 use eth::{Epoch, Root};
+use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::Operator;
 use slashing::Kind;
 
 use super::disk::hash;
-use super::world::{Deed, World};
+use super::other_clients::key;
+use super::world::{Deed, Flaw, Machine, Process, World};
 use crate::world::fake;
 
 /// The operators that have signed in an epoch, by side and shares.
@@ -41,9 +44,12 @@ impl World {
             }
             is_live |= is_attested || is_shown;
         }
-        self.live.insert(self.epoch, is_live);
         self.note_thresholds(&attested);
+        self.note_live_validators(&attested, is_live);
+
+        let cleared = attested.iter().map(|at| (*at, self.cleared(&self.machines[*at]))).collect();
         for at in running {
+            self.note_signing_peers(at, &cleared);
             self.watch(at, &attesters[&(self.machines[at].side, self.shares(self.machines[at].disk.lock))]);
             self.exit(at);
         }
@@ -81,7 +87,7 @@ impl World {
             return (false, false);
         };
         let is_halted = process.brake.is_engaged() || process.is_contradicted;
-        if !is_halted && process.check.is_none() && !machine.is_failing {
+        if !is_halted && !process.waits_after_restore() && !machine.is_failing {
             machine.disk.signer.sign(Epoch(self.epoch.0 - 1), self.epoch);
             // The rollback check is over once the node signs.
             machine.disk.is_after_charon = false;
@@ -89,8 +95,8 @@ impl World {
         }
         let attests = machine.disk.signer.has_signed((Kind::Attestation, self.epoch));
         let proposes = machine.disk.signer.has_signed((Kind::Block, self.epoch));
-        let shows_life =
-            waits::holds_back(&process.brake, process.check.as_ref(), DutyKind::SyncMessage).is_none();
+        let restore_wait = process.check.as_ref().filter(|check| check.is_restored());
+        let shows_life = waits::holds_back(&process.brake, restore_wait, DutyKind::SyncMessage).is_none();
         self.deeds.extend(attests.then_some(Deed::Attested(at)));
         if attests || proposes {
             self.trace(at, "sign", &[attests.into(), proposes.into()]);
@@ -98,40 +104,110 @@ impl World {
         (attests, shows_life)
     }
 
-    /// Notes who has attested, and runs the doppelganger check of a restored node.
+    /// Tells a node's doppelganger check for which validators its peers have signed. `cleared` has those of each attesting machine.
+    fn note_signing_peers(&mut self, at: usize, cleared: &BTreeMap<usize, BTreeSet<usize>>) {
+        let own = &self.machines[at];
+        let lock = &self.locks[own.disk.lock];
+        let is_peer = |other: &Machine| {
+            other.disk.operator != own.disk.operator
+                && self.are_linked(own, other)
+                && self.shares(other.disk.lock) == self.shares(own.disk.lock)
+        };
+        let peers = cleared.iter().filter(|(other, _)| is_peer(&self.machines[**other]));
+        let signed: Vec<_> = peers
+            .map(|(other, validators)| (self.machines[*other].disk.operator, validators))
+            .chain(self.liar.filter(|liar| *liar != own.disk.operator).map(|liar| (liar, &lock.validators)))
+            .filter_map(|(operator, validators)| Some((lock.position(operator)?, validators)))
+            .collect();
+
+        let Some(Process { check: Some(check), .. }) = &mut self.machines[at].process else { return };
+        let faults = qbft::faults(lock.operators.len());
+        for (peer, validators) in signed {
+            validators.iter().for_each(|validator| {
+                check.note_signing_peer(peer, &key(*validator), faults, lock.threshold())
+            });
+        }
+    }
+
+    /// Notes who has attested, and runs the doppelganger check.
     fn watch(&mut self, at: usize, attesters: &BTreeSet<usize>) {
         let (now, epoch, operators) =
             (self.begin_of(Epoch(self.epoch.0 + 1)), self.epoch, self.operators(at));
-        let (is_ended, machine) =
-            (self.last_epoch(self.machines[at].disk.lock).is_some(), &mut self.machines[at]);
-        let (disk, Some(process)) = (&mut machine.disk, &mut machine.process) else { return };
+        let cleared_before = self.cleared(&self.machines[at]);
+        let Some(mut process) = self.machines[at].process.take() else { return };
         process.attested.extend(attesters.iter().map(|operator| (*operator, epoch)));
-        let (lock, Some(check)) = (&self.locks[disk.lock], &mut process.check) else { return };
-        let peers = attesters
-            .iter()
-            .filter(|operator| **operator != disk.operator)
-            .filter_map(|operator| lock.position(*operator))
-            .filter(|peer| operators[peer].is_connected);
-        peers.for_each(|peer| check.note_verified_peer(peer, epoch, lock.threshold()));
-        let do_peers_sign = check.is_over();
-        while !check.is_over()
-            && let Some(requested) = check.due(now, &self.window)
-        {
-            let live = self.live.get(&requested).filter(|is_live| **is_live || !process.doubts_shares);
-            let live = live.map(|is_live| BTreeSet::from_iter(is_live.then(|| fake::key(0))));
-            check.note_request(true);
-            check.assess(live.map(|live| Liveness { live, inactive: BTreeSet::new() }).as_ref());
+        let was_waiting = process.waits_after_restore();
+
+        let disk = &self.machines[at].disk;
+        let lock = &self.locks[disk.lock];
+        let mut do_peers_sign = false;
+        if let Some(check) = &mut process.check {
+            let peers = attesters
+                .iter()
+                .filter(|operator| **operator != disk.operator)
+                .filter_map(|operator| lock.position(*operator))
+                .filter(|peer| operators[peer].is_connected);
+            peers.for_each(|peer| check.note_verified_peer(peer, epoch, lock.threshold()));
+            do_peers_sign = !check.is_restored();
+
+            while !check.is_over()
+                && let Some(requested) = check.due(now, &self.window)
+            {
+                let is_doubted = check.is_restored() && process.doubts_shares;
+                let liveness = self.liveness(disk.lock, requested).filter(|_| !is_doubted);
+                check.note_request(true);
+                check.assess(liveness.as_ref(), lock.validators.iter().copied().map(key));
+            }
         }
-        let is_quiet = check.is_over() && !do_peers_sign;
+
+        let is_waiting = process.waits_after_restore();
+        self.machines[at].process = Some(process);
+        if !is_waiting {
+            self.store_check(at);
+        }
+        if was_waiting && !is_waiting {
+            self.end_restore_wait(at, do_peers_sign, attesters, &operators);
+        }
+        self.excuse_quiet_validators(at, &cleared_before);
+    }
+
+    /// Writes the progress of a node's doppelganger check to its disk, and ends a check that is over.
+    fn store_check(&mut self, at: usize) {
+        let Machine { disk, process: Some(process), is_failing, .. } = &mut self.machines[at] else { return };
+        let Some(check) = &mut process.check else { return };
+        let unchecked: BTreeSet<_> = check.unchecked().collect();
+
+        process.was_barred.extend(check.barred());
+        if self.flaw == Some(Flaw::ForgetsHandover) && check.barred().next().is_some() {
+            let now = Time(self.spec.slot_start_ns(self.spec.first_slot(self.epoch)));
+            *check =
+                DoppelgangerCheck::begin(2, unchecked.clone(), now, &self.window).expect("not zero epochs");
+        }
+        if !*is_failing {
+            disk.is_restored = false;
+            disk.are_keys_watched = !check.is_over();
+            disk.unchecked = disk.are_keys_watched.then_some(unchecked);
+            disk.barred = check.barred().collect();
+        }
+        process.check.take_if(|check| check.is_over());
+    }
+
+    fn end_restore_wait(
+        &mut self,
+        at: usize,
+        do_peers_sign: bool,
+        attesters: &BTreeSet<usize>,
+        operators: &BTreeMap<PeerIndex, Operator>,
+    ) {
+        let is_ended = self.last_epoch(self.machines[at].disk.lock).is_some();
+        let Machine { disk, process: Some(process), .. } = &mut self.machines[at] else { return };
         let appears = |operator: &Operator| operator.lock == Some(hash(disk.lock));
-        let is_revived =
-            is_quiet && is_ended && operators.values().all(appears) && process.proofs.last_epoch().is_none();
-        if !do_peers_sign && !is_quiet {
-            return;
-        }
-        process.check = None;
-        disk.is_restored = machine.is_failing;
-        disk.are_keys_watched = machine.is_failing;
+        let is_revived = !do_peers_sign
+            && is_ended
+            && operators.values().all(appears)
+            && process.proofs.last_epoch().is_none();
+
+        self.counts.barred += u64::from(!disk.barred.is_empty());
         disk.past.lacks_signatures &= disk.is_after_charon;
         let (lock, is_confirmed) = (disk.lock, disk.confirmed.is_some_and(|(lock, _)| lock == disk.lock));
         let confirming: Vec<i64> =

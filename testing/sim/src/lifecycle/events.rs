@@ -52,6 +52,7 @@ impl World {
                 29 | 30 => self.take_snapshot(at),
                 31 => self.boot_snapshots(),
                 32 if self.random.one_in(2) => self.homes.is_relay_down ^= true,
+                15 | 23 | 24 | 32 if self.has_handed_over() => self.lose_all_machines(),
                 _ => {}
             }
         }
@@ -140,6 +141,24 @@ impl World {
         self.note(format!(
             "operator {operator} restores backup {number}; its old machine may come back: {comes_back}"
         ));
+    }
+
+    /// Every operator restores its oldest backup at once, so that nobody remembers the changes since.
+    fn lose_all_machines(&mut self) {
+        self.end_faults();
+
+        for at in 0..self.machines.len() {
+            let operator = self.machines[at].disk.operator;
+            let oldest = self.backups_of(operator).next().map(|(number, _)| number);
+            if let Some(number) = oldest
+                && self.may_get_other_disk(operator)
+                && self.replace_machine(at, self.restore(number))
+            {
+                self.counts.restores += 1;
+                self.trace_restore(at, number);
+                self.note(format!("operator {operator} restores its oldest backup, {number}"));
+            }
+        }
     }
 
     fn may_get_other_disk(&self, operator: usize) -> bool {

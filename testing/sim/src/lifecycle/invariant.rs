@@ -21,6 +21,8 @@ pub enum Invariant {
     /// Once an honest operator has exported its share of a validator, the cluster attests no more for it. The exported history covers the
     /// validator's last epoch.
     ExportIsSafe,
+    /// The cluster never attests for a validator in an epoch in which another client with the full key does.
+    OneSigner,
     /// As many operators have signed a published exit as each of them expected, and the publishing one has not dropped it.
     ExitHasConsent,
     /// A node whose brake has engaged attests only after its operator's release, also after a restart.

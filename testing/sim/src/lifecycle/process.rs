@@ -86,7 +86,7 @@ impl World {
     /// Returns the disks of the honest peers that are visible to a waiting node, as pairs of operator and disk number.
     fn confirming_disks(&self, at: usize) -> Vec<(usize, usize)> {
         let own = &self.machines[at];
-        if own.process.iter().all(|process| process.check.is_none()) {
+        if own.process.iter().all(|process| !process.waits_after_restore()) {
             return Vec::new();
         }
         let peers = self.locks[own.disk.lock].operators.iter().filter(|peer| **peer != own.disk.operator);

@@ -1,6 +1,6 @@
 //! Starts a node as the product's `reconfiguration::start` decides, and carries out the operations of its `reconfiguration::switch` on the disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duty::waits::{Brake, DoppelgangerCheck};
 use eth::Epoch;
@@ -11,6 +11,7 @@ use reconfiguration::start::{self, Circumstances, FirstAction, FirstUse, Pending
 use reconfiguration::switch::{self, Operation, Plan};
 
 use super::disk::hash;
+use super::other_clients::key;
 use super::world::{Flaw, Process, World};
 
 /// The default of `--doppelganger-epochs`.
@@ -92,13 +93,24 @@ impl World {
         let watched_epochs = if precautions.watch == Watch::GoesOn { QUIET_EPOCHS } else { 0 };
         let mut brake = Brake::new(lock.operators.len());
         brake.remember(disk.brake.clone());
-        let mut check = DoppelgangerCheck::begin(watched_epochs, [], self.begin_of(self.epoch), &self.window);
-        check.iter_mut().for_each(DoppelgangerCheck::wait_after_restore);
+
+        let keys = lock.validators.iter().copied().map(key);
+        let mut check =
+            DoppelgangerCheck::begin(watched_epochs, keys, self.begin_of(self.epoch), &self.window);
+        if let Some(check) = &mut check {
+            if precautions.is_restored {
+                check.wait_after_restore();
+            }
+            disk.unchecked.iter().for_each(|listed| check.limit_to(listed));
+            check.bar(&disk.barred);
+        }
+
         Process {
             lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
             proofs: self.stored_proofs(disk),
             brake,
             check,
+            was_barred: BTreeSet::new(),
             expiry: None,
             is_next_verified: false,
             has_bundle_at_peer: false,
@@ -163,6 +175,21 @@ impl World {
             Operation::MarkRestored => {
                 disk.is_restored = true;
                 disk.are_keys_watched = true;
+                disk.unchecked = None;
+                disk.barred.clear();
+            }
+            Operation::UpdateUnchecked => {
+                let (previous, next) = (&self.locks[next.previous], &self.locks[next.lock]);
+                let has_imported = next.imports > previous.imports && self.flaw != Some(Flaw::TrustsImports);
+                if has_imported && !std::mem::replace(&mut disk.are_keys_watched, true) {
+                    disk.unchecked = Some(BTreeSet::new());
+                }
+
+                let added = next.validators.difference(&previous.validators).filter(|_| has_imported);
+                disk.unchecked.iter_mut().for_each(|listed| listed.extend(added.clone().copied().map(key)));
+                for removed in previous.validators.difference(&next.validators) {
+                    disk.barred.remove(&key(*removed));
+                }
             }
             Operation::BringKeystores => disk.keystores_of = next.lock,
             Operation::KeepRemovedShares(_) if self.flaw == Some(Flaw::DropsRemovedShares) => {}

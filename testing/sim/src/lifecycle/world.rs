@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::Discriminant;
 use std::sync::LazyLock;
 
-use cluster::{NodeKey, NodePublicKey};
+use cluster::{GroupKey, NodeKey, NodePublicKey};
 use duty::waits::{Brake, DoppelgangerCheck, Window};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
@@ -45,6 +45,10 @@ pub enum Flaw {
     DropsRemovedShares,
     /// An operator exports the share of a removed validator as soon as the ceremony has made the next lock.
     ExportsEarly,
+    /// The switch does not put imported validators under the doppelganger check.
+    TrustsImports,
+    /// A validator that was attesting elsewhere after a restore passes as soon as it is quiet.
+    ForgetsHandover,
 }
 
 /// How often the cases of interest came up.
@@ -54,6 +58,12 @@ pub struct Counts {
     pub changes: u64,
     /// Changes that remove a validator.
     pub removals: u64,
+    /// Changes that import a validator.
+    pub imports: u64,
+    /// Those imports in which a validator returns to the cluster.
+    pub returns: u64,
+    /// Restored nodes that have barred a validator, because it was attesting elsewhere.
+    pub barred: u64,
     /// Removed validators whose shares a threshold of operators have exported.
     pub handed_over: u64,
     /// Restored backups.
@@ -83,6 +93,8 @@ pub(super) struct Lock {
     pub(super) own: OwnLock,
     pub(super) operators: Vec<usize>,
     pub(super) validators: BTreeSet<usize>,
+    /// How many imports have led to it.
+    pub(super) imports: usize,
     /// The change that has made it.
     pub(super) id: Id,
 }
@@ -95,6 +107,7 @@ impl Lock {
             own: OwnLock { summary, generation, threshold: (2 * operators.len() as u64).div_ceil(3) },
             operators,
             validators,
+            imports: 0,
             id: Id(generation.lock),
         }
     }
@@ -138,6 +151,8 @@ pub(super) struct Process {
     pub(super) proofs: ReplacementProofs,
     pub(super) brake: Brake,
     pub(super) check: Option<DoppelgangerCheck>,
+    /// The validators that this process has barred. Only the checker reads it.
+    pub(super) was_barred: BTreeSet<GroupKey>,
     /// The end that the ledger stores as soon as the disk allows it.
     pub(super) expiry: Option<Epoch>,
     pub(super) is_next_verified: bool,
@@ -152,10 +167,25 @@ pub(super) struct Process {
     pub(super) attested: BTreeMap<usize, Epoch>,
 }
 
+impl Process {
+    pub(super) fn waits_after_restore(&self) -> bool {
+        self.check.as_ref().is_some_and(DoppelgangerCheck::is_restored)
+    }
+}
+
 impl Machine {
     pub(super) fn new(disk: Disk) -> Machine {
         Machine { disk, is_on: true, side: false, is_failing: false, signs_from: Epoch(0), process: None }
     }
+}
+
+/// A client outside the cluster.
+#[derive(Clone, Copy)]
+pub(super) enum OtherClient {
+    /// It attests up to and including this epoch.
+    Previous { until: Epoch },
+    /// It attests from this epoch on.
+    Recipient { from: Epoch },
 }
 
 /// A change that the cluster has given up, although a liar can prove its end.
@@ -193,8 +223,12 @@ pub(super) struct World {
     pub(super) slashed: BTreeMap<ValidatorIndex, Epoch>,
     /// For each exit and shares, the operators whose signatures some peer keeps, with the thresholds that they knew.
     pub(super) partial_exits: BTreeMap<(Root, Epoch), BTreeMap<usize, usize>>,
-    /// Whether the chain has seen a sign of life in each epoch.
-    pub(super) live: BTreeMap<Epoch, bool>,
+    /// The validators of which the chain has seen a sign of life in each epoch.
+    pub(super) live: BTreeMap<Epoch, BTreeSet<GroupKey>>,
+    /// By validator.
+    pub(super) other_clients: BTreeMap<usize, OtherClient>,
+    /// The validators for which ended shares sign again, because nothing showed another client at that moment.
+    pub(super) unprotected: BTreeSet<(usize, Root)>,
     /// The validators that are paid, which happens when all operators have a backup of them.
     pub(super) paid: BTreeSet<usize>,
     /// For each removed validator, the operators that have exported their share.
@@ -273,6 +307,8 @@ impl World {
             slashed: BTreeMap::new(),
             partial_exits: BTreeMap::new(),
             live: BTreeMap::new(),
+            other_clients: BTreeMap::new(),
+            unprotected: BTreeSet::new(),
             paid: BTreeSet::new(),
             exporters: BTreeMap::new(),
             attesting: BTreeSet::new(),
@@ -336,9 +372,9 @@ impl World {
         (0..self.machines.len()).filter(|at| self.machines[*at].process.is_some()).collect()
     }
 
-    /// The places of the running nodes that have not ended their doppelganger check.
+    /// The places of the running nodes that wait after a restore.
     pub(super) fn waiting_nodes(&self) -> Vec<usize> {
-        let waits = |at: &usize| self.machines[*at].process.iter().any(|process| process.check.is_some());
+        let waits = |at: &usize| self.machines[*at].process.iter().any(Process::waits_after_restore);
         (0..self.machines.len()).filter(waits).collect()
     }
 

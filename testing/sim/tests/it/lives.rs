@@ -14,6 +14,7 @@ fn clusters_live_through_changes_and_restores() {
             .any(|it| it.changes > 2 && it.share_bundles > 0 && it.replacements > 0 && it.deletions > 0)
     );
     assert!(outcomes.iter().any(|outcome| outcome.counts.handed_over > 0 && outcome.counts.restores > 0));
+    assert!(outcomes.iter().any(|outcome| outcome.counts.imports > 0 && outcome.counts.kills > 0));
     assert_eq!(run(7, None), outcomes[7]);
 }
 
@@ -52,8 +53,11 @@ fn worlds_detect_each_missing_rule() {
         (Flaw::DeclaresNoHistory, Invariant::SwitchIsWhole, 49),
         (Flaw::DropsRemovedShares, Invariant::RemovedSharesAreKept, 0),
         (Flaw::ExportsEarly, Invariant::ExportIsSafe, 0),
+        (Flaw::TrustsImports, Invariant::OneSigner, 0),
+        (Flaw::ForgetsHandover, Invariant::OneSigner, 0),
     ] {
         let seed = (first..first + 1_000).find(|seed| run(*seed, Some(flaw)).broken == Some(invariant));
+        println!("{flaw:?}: {seed:?}");
         assert_eq!(seed.map(|seed| run(seed, None).broken), Some(None), "{flaw:?}");
     }
 }

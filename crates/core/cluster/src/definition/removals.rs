@@ -1,22 +1,29 @@
-//! Removes validators from a definition, and counts how often that has happened.
+//! Counts how often validators have been removed from a cluster, and how often existing keys have been imported into it.
 //!
-//! The format has no field for the count, so it follows the UUID, as in `UUID#removals=2`. The lock's signatures cover it there.
+//! The format has no field for the counts, so they follow the UUID, as in `UUID#removals=2#imports=1`. The lock's signatures cover them
+//! there.
 
 use std::collections::BTreeSet;
 
 use super::{Addresses, Definition};
 
-const MARKER: &str = "#removals=";
+const REMOVALS: &str = "#removals=";
+const IMPORTS: &str = "#imports=";
 
 impl Definition {
     /// Returns how many changes have removed validators from this cluster.
     pub fn removals(&self) -> u32 {
-        self.split_uuid().1
+        split_count(split_count(&self.uuid, IMPORTS).0, REMOVALS).1
+    }
+
+    /// Returns how many changes have imported existing validators into this cluster.
+    pub fn imports(&self) -> u32 {
+        split_count(&self.uuid, IMPORTS).1
     }
 
     /// Returns the UUID with which the cluster was created.
     pub fn original_uuid(&self) -> &str {
-        self.split_uuid().0
+        split_count(split_count(&self.uuid, IMPORTS).0, REMOVALS).0
     }
 
     /// Removes the validators at these positions, which must exist. The caller has to compute the hashes again.
@@ -27,12 +34,26 @@ impl Definition {
         }
         self.validator_count -= positions.len() as u64;
 
-        let (uuid, removals) = self.split_uuid();
-        self.uuid = format!("{uuid}{MARKER}{}", removals.saturating_add(1));
+        self.set_counts(self.removals().saturating_add(1), self.imports());
     }
 
-    fn split_uuid(&self) -> (&str, u32) {
-        let split = self.uuid.rsplit_once(MARKER);
-        split.and_then(|(uuid, count)| Some((uuid, count.parse().ok()?))).unwrap_or((&self.uuid, 0))
+    /// Records that the latest validators have existing keys. The caller has to compute the hashes again.
+    pub fn count_import(&mut self) {
+        self.set_counts(self.removals(), self.imports().saturating_add(1));
     }
+
+    fn set_counts(&mut self, removals: u32, imports: u32) {
+        let mut uuid = self.original_uuid().to_owned();
+        for (marker, count) in [(REMOVALS, removals), (IMPORTS, imports)] {
+            if count > 0 {
+                uuid = format!("{uuid}{marker}{count}");
+            }
+        }
+        self.uuid = uuid;
+    }
+}
+
+fn split_count<'a>(text: &'a str, marker: &str) -> (&'a str, u32) {
+    let split = text.rsplit_once(marker);
+    split.and_then(|(rest, count)| Some((rest, count.parse().ok()?))).unwrap_or((text, 0))
 }

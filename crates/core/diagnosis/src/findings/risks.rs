@@ -36,7 +36,8 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
         Risk::OtherClient => with(
             "Another validator client is attesting with the full validator keys",
             "This node will not sign for those validators until that client stops, because that would get them slashed.",
-            "Stop that client permanently, and delete the keys from it.",
+            "Stop that client permanently, and delete the keys from it. If the validators were handed over, run `phalanx suggest \
+             remove-validators` instead.",
         ),
         Risk::SecondSigner => {
             let finding = with(

@@ -63,6 +63,7 @@ pub(crate) struct PeerReport {
     /// The slot of the latest signing failure that the peer's operator has marked as fixed, with `phalanx status --dismiss`. This node
     /// stops warning about the peer's signing failures up to and including that slot.
     pub(crate) repaired_slot: Option<Slot>,
+    pub(crate) moves_validators: bool,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
 }
@@ -89,6 +90,7 @@ impl PeerReports {
             last_fork_epoch: info.last_fork_epoch.map(Epoch),
             gloas_gaps: GapKinds(info.gloas_gaps),
             repaired_slot: info.repaired_slot.map(Slot),
+            moves_validators: info.moves_validators,
             started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };
         let program = match info.client.as_str() {

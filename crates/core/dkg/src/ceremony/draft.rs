@@ -37,7 +37,11 @@ impl LockDraft {
             for (position, validator) in (existing_count..).zip(new_keys) {
                 let activation =
                     plan.new_definition().activation_messages(position, validator.group_key(), &plan.network);
-                messages.push(activation.map_err(Failure::without_culprit)?);
+                let mut activation = activation.map_err(Failure::without_culprit)?;
+                if let Some(import) = plan.import() {
+                    activation.registration.timestamp = import.registered_at.max(plan.network.genesis_time);
+                }
+                messages.push(activation);
             }
         }
         Ok(LockDraft { keys, existing_count, messages, ..LockDraft::default() })

@@ -3,6 +3,7 @@
 //! ```text
 //!  change             ceremony participants                share numbers afterwards                          threshold afterwards
 //!  add validators     all operators                        unchanged                                         unchanged
+//!  import validators  all operators                        unchanged                                         unchanged
 //!  remove validators  all operators                        unchanged                                         unchanged
 //!  reshare            all operators                        unchanged                                         unchanged
 //!  replace operator   remaining and joining operators      the joining operator takes the departing one's    unchanged
@@ -17,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bls::SecretKey;
 use cluster::{
-    Addresses, Check, Creator, Definition, Enr, Error, Lock, Network, NodeKey, Operator, OperatorEntry,
-    ValidatorAddresses, ValidatorKeys,
+    Addresses, Check, Creator, Definition, Enr, Error, GroupKey, Lock, Network, NodeKey, Operator,
+    OperatorEntry, ValidatorAddresses, ValidatorKeys,
 };
 use error_help::{Explain, Explanation};
 use qbft::{PeerIndex, minimum_threshold};
@@ -44,6 +45,8 @@ pub struct RunningCluster {
 pub enum Change {
     /// Add validators, one for each pair of fee recipient and withdrawal address. The existing key shares do not change.
     AddValidators(Vec<ValidatorAddresses>),
+    /// Add validators whose keys already exist. The existing key shares do not change.
+    ImportValidators(Import),
     /// Remove the validators at these positions in the lock. The other validators' key shares do not change.
     RemoveValidators(BTreeSet<usize>),
     /// Generate new key shares for the same operators.
@@ -66,6 +69,17 @@ pub enum Change {
         /// The operator that joins.
         joining: Enr,
     },
+}
+
+/// Existing validator keys that one operator splits for the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Import {
+    /// The operator that has the full keys.
+    pub dealer: PeerIndex,
+    /// The validators' public keys and addresses.
+    pub validators: Vec<(GroupKey, ValidatorAddresses)>,
+    /// The timestamp of their builder registrations, in Unix seconds. Relays keep a previous client's registration if that is later.
+    pub registered_at: u64,
 }
 
 /// Whether a ceremony that modifies a cluster has only Phalanx nodes, or may include Charon nodes. With Charon nodes, it can use fewer
@@ -92,8 +106,8 @@ pub enum ChangeError {
     NoSuchValidator(usize),
     /// The change would remove every validator.
     NoValidator,
-    /// Validators cannot be removed, because some nodes might run Charon, which cannot agree on their last epoch.
-    RemovalWithCharon,
+    /// Validators cannot be removed or imported, because some nodes might run Charon, which cannot agree on a last epoch.
+    MoveWithCharon,
     /// One of this node's key shares is missing, or belongs to another operator. The field is the number of validators in the cluster lock,
     /// which is how many shares the node should have.
     Shares(usize),
@@ -149,8 +163,8 @@ impl Explain for ChangeError {
                 Explanation::new("no validator would remain")
                     .help("To shut down the cluster, exit its validators or use `phalanx combine`")
             }
-            ChangeError::RemovalWithCharon => {
-                Explanation::new("validators can only be removed if all nodes run Phalanx")
+            ChangeError::MoveWithCharon => {
+                Explanation::new("validators can only be removed or imported if all nodes run Phalanx")
             }
             ChangeError::Shares(validators) => {
                 Explanation::new(format!("the keystores do not contain this node's key shares for the {validators} validators in the cluster lock"))
@@ -252,13 +266,28 @@ impl Plan {
             new_definition,
             joining,
             compatibility,
+            import: if let Change::ImportValidators(import) = &change { Some(import.clone()) } else { None },
+            full_keys: Vec::new(),
         });
         let purpose = match change {
-            Change::AddValidators(_) => Purpose::MoreValidators(old),
+            Change::AddValidators(_) | Change::ImportValidators(_) => Purpose::MoreValidators(old),
             Change::RemoveValidators(_) => Purpose::FewerValidators(old),
             _ => Purpose::Reshare(old),
         };
         Ok(Plan { definition, network, key, me, nodes, members, threshold, purpose })
+    }
+
+    /// Gives the dealer of an import the full keys, in any order. Without all of them, the ceremony fails and names the dealer.
+    pub fn with_full_keys(mut self, keys: Vec<SecretKey>) -> Plan {
+        if let Purpose::MoreValidators(old) = &mut self.purpose
+            && let Some(import) = &old.import
+        {
+            let mut by_key: BTreeMap<_, _> =
+                keys.into_iter().map(|key| (key.public_key().to_bytes(), key)).collect();
+            old.full_keys =
+                import.validators.iter().map_while(|(key, _)| by_key.remove(key.0.as_bytes())).collect();
+        }
+        self
     }
 }
 
@@ -297,9 +326,12 @@ impl Outcome {
         match change {
             Change::Reshare => {}
             Change::AddValidators(addresses) => add_validators(&mut new_definition, addresses)?,
-            Change::RemoveValidators(_) if compatibility == Compatibility::WithCharon => {
-                return Err(ChangeError::RemovalWithCharon);
+            Change::RemoveValidators(_) | Change::ImportValidators(_)
+                if compatibility == Compatibility::WithCharon =>
+            {
+                return Err(ChangeError::MoveWithCharon);
             }
+            Change::ImportValidators(import) => import_validators(&mut new_definition, import)?,
             Change::RemoveValidators(positions) => remove_validators(&mut new_definition, positions)?,
             Change::AddOperators(enrs) => {
                 if enrs.is_empty() {
@@ -408,6 +440,17 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     definition.validator_count = addresses.len() as u64;
     // This call only checks that the new validators' deposits are valid.
     definition.deposits_to_sign()?;
+    Ok(())
+}
+
+fn import_validators(definition: &mut Definition, import: &Import) -> Result<(), ChangeError> {
+    if usize::from(import.dealer.0) >= definition.operators.len() {
+        return Err(ChangeError::NoSuchOperator(import.dealer));
+    }
+
+    let addresses: Vec<_> = import.validators.iter().map(|(_, addresses)| addresses.clone()).collect();
+    add_validators(definition, &addresses)?;
+    definition.count_import();
     Ok(())
 }
 

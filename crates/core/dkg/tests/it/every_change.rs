@@ -4,7 +4,7 @@ use cluster::{Enr, Error, Lock, NewCluster, NewNode, NodeKey, ValidatorAddresses
 use dkg::{Change, ChangeError, Compatibility};
 use eth::Address;
 use qbft::PeerIndex;
-use sim::ceremony::{Simulation, cluster, new_operator};
+use sim::ceremony::{Simulation, cluster, existing_validator, import, new_operator};
 
 /// Carries the change out, and returns the changed cluster with its lock as a start reads it.
 fn changed(running: &NewCluster, joining: &[NodeKey], change: &Change) -> Result<NewCluster, ChangeError> {
@@ -126,4 +126,55 @@ fn a_removal_of_no_validator_of_all_or_of_an_unknown_one_is_refused() {
     assert_eq!(rejection(&[]), Some(ChangeError::Nothing));
     assert_eq!(rejection(&[0, 1]), Some(ChangeError::NoValidator));
     assert_eq!(rejection(&[0, 2]), Some(ChangeError::NoSuchValidator(2)));
+}
+
+#[test]
+fn an_import_splits_exactly_the_approved_keys_and_ends_the_old_lock() {
+    let running = cluster(4, 1);
+    let mut simulation = Simulation::change(&running, &[], &import(2, &[3, 1]), Compatibility::PhalanxOnly);
+    simulation.run();
+    assert!(simulation.agreed().iter().all(|made| made.last_old_epoch.is_some()));
+
+    let after = changed(&running, &[], &import(2, &[3, 1])).expect("it is possible");
+    let [kept, imported @ ..] = &after.lock.validators[..] else { panic!("no validator") };
+    assert_eq!(*kept, running.lock.validators[0]);
+    assert!(imported.iter().map(|validator| validator.group_key).eq([3, 1].map(existing_validator)));
+    assert_eq!(imported[0].builder_registration.map(|signed| signed.message.timestamp), Some(2_000_000_000));
+    assert_ne!(after.lock.shares_hash(), running.lock.shares_hash());
+
+    let shares = [0, 1, 3].map(|node| {
+        (bls::ShareIndex::new(node + 1).expect("not zero"), after.nodes[usize::from(node)].shares[1].clone())
+    });
+    let key = bls::recover(&shares).expect("a threshold").public_key();
+    assert_eq!(key.to_bytes(), existing_validator(3).0.0);
+}
+
+#[test]
+fn a_dealer_that_splits_another_key_is_named_and_nobody_promises_anything() {
+    let mut simulation =
+        Simulation::change(&cluster(4, 1), &[], &import(2, &[1, 9]), Compatibility::PhalanxOnly);
+    simulation.run();
+
+    let blamed = dkg::Failure { culprits: vec![PeerIndex(2)], cause: dkg::Cause::ImportedKey(1) };
+    assert!(simulation.nodes.iter().any(|node| node.failure.as_ref() == Some(&blamed)));
+    assert!(simulation.nodes.iter().all(|node| node.made.is_none() && node.old.promised().is_none()));
+}
+
+#[test]
+fn the_count_of_imports_keeps_its_form() {
+    let mut lock = cluster(4, 3).lock;
+    let uuid = lock.definition.uuid.clone();
+    let shares: Vec<u8> = lock.validators[0].shares.iter().flat_map(|share| share.0.0).collect();
+
+    lock.definition.count_import();
+    assert_eq!(lock.definition.uuid, format!("{uuid}#imports=1"));
+    assert_eq!(
+        lock.shares_hash().0,
+        cluster::hash::hash_bytes(&[&shares[..], &[0, 0, 0, 0, 0, 0, 0, 1]].concat())
+    );
+
+    lock.definition.remove_validators(&[1].into());
+    lock.definition.count_import();
+    assert_eq!(lock.definition.uuid, format!("{uuid}#removals=1#imports=2"));
+    assert_eq!((lock.definition.original_uuid(), lock.definition.removals()), (&*uuid, 1));
 }

@@ -33,6 +33,14 @@ impl Engine {
         self
     }
 
+    /// Keeps these unchecked validators from passing for being quiet, as [`barred`](Engine::barred) listed them before a restart.
+    pub fn barring(mut self, barred: &BTreeSet<GroupKey>) -> Engine {
+        if let Some(check) = &mut self.doppelganger {
+            check.bar(barred);
+        }
+        self
+    }
+
     /// Whether the doppelganger check keeps this node from signing for all of its active validators. False if none is active, because the
     /// check cannot go on until then.
     pub fn is_checking_for_doppelgangers(&self) -> bool {
@@ -44,6 +52,11 @@ impl Engine {
         let holds_all = check.unchecked().len() == self.config.validators.len();
         let Some(mut active) = self.schedule.attesters_in(self.current_epoch()) else { return holds_all };
         active.len() > 0 && (holds_all || active.all(|key| check.holds(key)))
+    }
+
+    /// Returns the unchecked validators that seem to have been handed over.
+    pub fn barred(&self) -> BTreeSet<GroupKey> {
+        self.doppelganger.iter().flat_map(DoppelgangerCheck::barred).collect()
     }
 
     /// Whether the node was restored from a backup, and does not know yet that its key shares are current.
@@ -121,7 +134,11 @@ impl Engine {
         }
 
         let mut validators = BTreeSet::new();
-        self.update_check(DoppelgangerEnd::Quiet, out, |check| validators = check.assess(liveness.as_ref()));
+        let on_duty: Vec<GroupKey> =
+            self.schedule.attesters_in(self.current_epoch()).into_iter().flatten().copied().collect();
+        self.update_check(DoppelgangerEnd::Quiet, out, |check| {
+            validators = check.assess(liveness.as_ref(), on_duty.into_iter());
+        });
         if !validators.is_empty() {
             let epochs = self.config.doppelganger_epochs;
             out.push(Output::Event(EngineEvent::DoppelgangerFound { epoch, validators, epochs }));
@@ -141,9 +158,9 @@ impl Engine {
             return;
         }
 
-        let faults = qbft::faults(self.config.peers);
+        let (faults, threshold) = (qbft::faults(self.config.peers), self.config.threshold);
         self.update_check(DoppelgangerEnd::PeersSign, out, |check| {
-            set.partials.keys().for_each(|key| check.note_signing_peer(peer, key, faults));
+            set.partials.keys().for_each(|key| check.note_signing_peer(peer, key, faults, threshold));
         });
     }
 

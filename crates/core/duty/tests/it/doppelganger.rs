@@ -414,3 +414,61 @@ fn a_restore_does_not_end_the_check_of_split_keys_that_are_still_queued() {
     assert!(!node.engine.waits_after_restore() && !deletes_marker(&ended));
     assert_eq!(stored_unchecked(&ended), Some(&[key(6)].into()));
 }
+
+/// Reports an epoch in which the blocks have attestations of these validators only.
+fn report_on_chain(node: &mut Node, epoch: u64, on_chain: &[u8]) -> Outputs {
+    search(node, epoch, on_chain);
+    assess(node, epoch, Some(Liveness::default()))
+}
+
+#[test]
+fn a_restored_cluster_never_signs_for_a_handed_over_validator_even_during_its_outage() {
+    let mut node = restored();
+    report_on_chain(&mut node, 2, &[6]);
+    assert!(node.engine.waits_after_restore());
+
+    let ended = report_on_chain(&mut node, 3, &[6]);
+    assert!(!node.engine.waits_after_restore(), "the other validators sign again");
+    assert_eq!((stored_unchecked(&ended), node.engine.barred()), (Some(&[key(6)].into()), [key(6)].into()));
+
+    let mut restarted = checking();
+    restarted.engine = restarted.engine.checking_only(Some(&[key(6)].into())).barring(&[key(6)].into());
+    for (mut node, first) in [(node, 4), (restarted, 2)] {
+        (first..8).for_each(|epoch| assert!(!deletes_marker(&report_on_chain(&mut node, epoch, &[]))));
+    }
+}
+
+#[test]
+fn a_cluster_that_fails_within_an_epoch_or_has_an_absent_operator_shows_no_removal() {
+    let mut node = restored();
+    report_on_chain(&mut node, 2, &[]);
+    report_on_chain(&mut node, 3, &[5, 6]);
+    report_on_chain(&mut node, 4, &[]);
+    assert!(node.engine.waits_after_restore());
+    assert!(deletes_marker(&report_on_chain(&mut node, 5, &[])));
+
+    let mut node = restored();
+    node.step(Input::DoubtedPeers([PeerIndex(2)].into()));
+    (2..6).for_each(|epoch| _ = report_on_chain(&mut node, epoch, &[6]));
+    assert!(node.engine.waits_after_restore());
+}
+
+#[test]
+fn validators_that_all_attest_or_epochs_of_unknown_liveness_show_no_removal() {
+    let all = Vec::from_iter(0..settings().validators);
+    let (mut beside_new_shares, mut unconfirmed) = (restored(), restored());
+
+    for epoch in 2..6 {
+        report_on_chain(&mut beside_new_shares, epoch, &all);
+        search(&mut unconfirmed, epoch, &[6]);
+        assess(&mut unconfirmed, epoch, None);
+    }
+    assert!(beside_new_shares.engine.waits_after_restore() && unconfirmed.engine.waits_after_restore());
+}
+
+#[test]
+fn a_quiet_chain_does_not_clear_a_restored_validator_that_is_not_active_yet() {
+    let mut node = restored();
+    report_inactive(&mut node, 2, &[6]);
+    assert_eq!(stored_unchecked(&report_inactive(&mut node, 3, &[6])), Some(&[key(6)].into()));
+}

@@ -191,6 +191,17 @@ fn a_node_lets_two_turns_pass_while_the_cluster_needs_it() {
 }
 
 #[test]
+fn a_node_that_the_cluster_needs_loads_added_validators_before_the_slots_with_the_fewest_duties() {
+    // It has run out of postponements in slot 384.
+    let mut node = Node::with_next(None, 3, false);
+    node.operator(1).is_unable = true;
+    let count = |slot| usize::from(![395, 396].contains(&slot));
+    node.attestations = (384..448).map(|slot| (Slot(slot), count(slot))).collect();
+
+    assert_eq!((32..448).find(|slot| node.step(quiet(*slot)).actions.contains(&SWITCH)), Some(394));
+}
+
+#[test]
 fn an_operator_leaves_when_the_last_epoch_is_over() {
     let mut node = Node::new(Markers::default());
     node.leaves_after = Some(Epoch(9));

@@ -54,6 +54,8 @@ pub enum Operation {
     /// Mark the node as restored, because its key shares were recovered from a backup or a peer. Another machine may have signed with them.
     /// So before the node signs, it runs the doppelganger check, and asks its peers whether the slashing DB is missing signatures.
     MarkRestored,
+    /// Put the validators that an import has added under the doppelganger check, and take removed validators out of it.
+    UpdateUnchecked,
     /// Record in `lock-ends.json` that the new cluster lock has replaced the old one. That file lists the locks that the node has run, each
     /// with the operators' signed statements that it was replaced.
     StoreReplacementProofs {
@@ -116,6 +118,7 @@ impl Plan {
         if self.is_recovered {
             operations.push(MarkRestored);
         }
+        operations.extend(self.last_epoch.map(|_| UpdateUnchecked));
         // Each node signs a report that the old lock was replaced. We may have crashed before doing so, so add our report now. A recovery
         // can skip locks, so add no report if the next lock was recovered.
         let add_own_report = !self.is_recovered;

@@ -122,3 +122,35 @@ fn an_impossible_change_or_time_is_refused() {
         assert_eq!(scene.pools[0].take(message, NOW), Err(Rejection::Time));
     }
 }
+
+#[test]
+fn an_import_needs_a_dealer_and_distinct_keys_that_the_cluster_lacks() {
+    use reconfiguration::import::{Import, ImportedValidator};
+
+    let lock = Scene::new().lock;
+    let address = Address([1; 20]);
+    let public_key = cluster::GroupKey(eth::PublicKeyBytes([1; 48]));
+    let new = ImportedValidator { public_key, fee_recipient: address, withdrawal: address };
+    let of = |validators: &[ImportedValidator]| Import {
+        dealer: 3,
+        timestamp: NOW,
+        validators: validators.to_vec(),
+    };
+    let check = |import| Content::ImportValidators(import).check(&lock, NOW);
+    assert_eq!(check(of(&[new])).map(|needed| needed.count), Ok(4));
+
+    for (import, cause) in [
+        (of(&[]), "1 to 1000"),
+        (of(&vec![new; NEW_VALIDATORS + 1]), "1 to 1000"),
+        (of(&[new, new]), "twice"),
+        (
+            of(&[ImportedValidator { public_key: lock.validators[0].group_key, ..new }]),
+            "already in the cluster",
+        ),
+        (of(&[ImportedValidator { fee_recipient: Address::ZERO, ..new }]), "zero address"),
+        (Import { dealer: 4, ..of(&[new]) }, "no operator 4"),
+        (Import { timestamp: NOW + 3_600, ..of(&[new]) }, "dated in the future"),
+    ] {
+        assert!(check(import).is_err_and(|why| why.to_string().contains(cause)), "{cause}");
+    }
+}

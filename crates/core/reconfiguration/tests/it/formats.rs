@@ -71,6 +71,18 @@ fn a_removal_of_validators_keeps_its_form() {
 }
 
 #[test]
+fn an_import_of_validators_keeps_its_form() {
+    let [key, fees, withdrawal] =
+        [("01", 48), ("02", 20), ("03", 20)].map(|(byte, count)| byte.repeat(count));
+    let validator =
+        format!(r#"{{"public_key":"0x{key}","fee_recipient":"0x{fees}","withdrawal":"0x{withdrawal}"}}"#);
+    let json = format!(r#"{{"import_validators":{{"dealer":2,"timestamp":7,"validators":[{validator}]}}}}"#);
+
+    let content: Content = serde_json::from_str(&json).expect("it is read");
+    assert_eq!(serde_json::to_string(&content).expect("it is written"), json);
+}
+
+#[test]
 fn a_list_of_builders_keeps_its_form() {
     let list = r#"{"timestamp":7,"builders":[{"url":"https://a","data":"0x61","keys":[],"trusted_gwei":0}]}"#;
     let json = format!(r#"{{"builders":{list}}}"#);

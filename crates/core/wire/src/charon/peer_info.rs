@@ -53,6 +53,8 @@ pub struct PeerInfo {
     pub repaired_slot: Option<u64>,
     /// Whether the peer can sign the next duty. `None` for Charon.
     pub ability: Option<Ability>,
+    /// Whether the peer's software can remove validators from a running cluster, and import existing ones.
+    pub moves_validators: bool,
 }
 
 /// A node's own assessment of whether it can sign the next duty. The discriminants are the wire values.
@@ -104,6 +106,7 @@ impl PeerInfo {
             gloas_gaps: self.gloas_gaps,
             repaired_slot: self.repaired_slot,
             ability: self.ability.map(|ability| ability as u32),
+            moves_validators: self.moves_validators,
         };
         info.encode_to_vec()
     }
@@ -139,6 +142,7 @@ impl PeerInfo {
             gloas_gaps: info.gloas_gaps,
             repaired_slot: info.repaired_slot,
             ability: info.ability.and_then(Ability::from_number),
+            moves_validators: info.moves_validators,
         })
     }
 
@@ -242,6 +246,7 @@ mod tests {
             gloas_gaps: 0,
             repaired_slot: None,
             ability: None,
+            moves_validators: false,
         }
     }
 
@@ -380,6 +385,13 @@ mod tests {
             let info = PeerInfo { version: version.to_owned(), client: client.to_owned(), ..info() };
             assert_eq!(info.reads_plural_contributions(), reads, "{version} of {client:?}");
         }
+    }
+
+    #[test]
+    fn support_for_moving_validators_is_field_1011() {
+        let reported = PeerInfo { moves_validators: true, ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\x98\x3f\x01"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]

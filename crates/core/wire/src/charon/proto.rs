@@ -86,6 +86,9 @@ pub(crate) struct PeerInformation {
     /// cannot until something is fixed.
     #[prost(uint32, optional, tag = "1010")]
     pub(crate) ability: Option<u32>,
+    /// Whether the sender's software can remove validators from a running cluster, and import existing ones.
+    #[prost(bool, tag = "1011")]
+    pub(crate) moves_validators: bool,
 }
 
 /// The slot and the type of a duty.

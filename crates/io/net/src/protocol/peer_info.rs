@@ -57,6 +57,7 @@ impl LocalPeerInfo {
             sole_relays: Vec::new(),
             gloas_gaps: 0,
             repaired_slot: None,
+            moves_validators: true,
             ability: Some(Ability::Waits),
             release: about.version.clone(),
         };

@@ -2,13 +2,14 @@
 //! stores the approval.
 
 mod confirmation;
+mod moves;
 mod readiness;
 pub(super) mod summary;
 mod texts;
 
 use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
-use custody::{Consent, EnvelopeKey};
+use custody::{Consent, EnvelopeKey, FullKeys, Passphrase};
 use diagnosis::lido;
 use error_help::Explanation;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
@@ -28,7 +29,7 @@ use self::readiness::require_ready_for_ceremony;
 use self::texts::describe_group;
 pub(super) use self::texts::{describe_next_steps, describe_notice_period};
 use super::pending_changes::PendingChanges;
-use super::{builders, removal, screen};
+use super::{builders, import, screen};
 use crate::arguments::Approver;
 use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
@@ -61,6 +62,8 @@ pub(super) struct CheckedChange {
     exposes_whole_keys: bool,
     /// Whether the change removes a validator that may still have duties.
     strands_validators: bool,
+    /// The keys that this operator suggests importing, with the passphrase under which to store them.
+    keys_to_import: Option<(FullKeys, Option<Passphrase>)>,
     /// Signs with this node's key shares if the cluster change needs new builder registrations or voluntary exits. `None` for other
     /// changes.
     signer: Option<ShareSigner>,
@@ -158,6 +161,11 @@ impl CheckedChange {
                 content,
                 &chain(pending_changes, approver)?,
             ),
+            Content::ImportValidators(import) => {
+                let keys: Vec<_> = import.keys().collect();
+                let on_chain = import::look_up(pending_changes, &chain(pending_changes, approver)?, &keys)?;
+                CheckedChange::of_import(pending_changes, approver, (content, import), &on_chain, None)
+            }
             // All other changes add validators or replace the key shares, and so need a key ceremony.
             _ => CheckedChange::of_ceremony(pending_changes, approver, content),
         }
@@ -237,31 +245,6 @@ impl CheckedChange {
         })
     }
 
-    /// Checks a removal of validators, and describes what it means for each of them. Fails if a node is not ready for it.
-    pub(super) fn of_removal(
-        pending_changes: &PendingChanges<'_>,
-        approver: &Approver,
-        content: &Content,
-        chain: &ChainView,
-    ) -> anyhow::Result<CheckedChange> {
-        if let Some(status) = pending_changes.status(&approver.running) {
-            removal::require_one_release(&status.peers)?;
-        }
-        require_ready_for_ceremony(pending_changes, approver)
-            .context("this node cannot take part in the key ceremony")?;
-
-        let removal::Review { lines, mut notes, warnings, strands_validators } =
-            removal::review(pending_changes, content, chain, approver.signing.validator_keys_dir.as_deref());
-        notes.push(texts::NODE_LEAVES_ITS_SANDBOX.to_owned());
-        Ok(CheckedChange {
-            lines,
-            notes,
-            warnings,
-            strands_validators,
-            ..CheckedChange::new(pending_changes, approver)
-        })
-    }
-
     /// Checks a cluster change that needs a key ceremony, such as a resharing, and describes its consequences for the operator. Fails if
     /// the change is invalid, or if this node has to take part but is not ready.
     fn of_ceremony(
@@ -283,6 +266,7 @@ impl CheckedChange {
         } else {
             checked.describe_new_shares(pending_changes, content)?;
         }
+        checked.warnings.extend(setup::suggestion::restarts_below_threshold(&pending_changes.lock, content));
         checked.notes.push(texts::NODE_LEAVES_ITS_SANDBOX.to_owned());
         let last_note =
             if content.removes(me) { texts::NODE_WILL_STOP } else { texts::NEW_KEYSTORES_AND_BACKUP_NEEDED };
@@ -335,7 +319,6 @@ impl CheckedChange {
         let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
-        self.warnings.extend(setup::suggestion::restarts_below_threshold(lock, content));
         // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
         // its signers expected.
         let keeps_partial_exits =
@@ -376,7 +359,10 @@ impl CheckedChange {
         let mut lines = self.lines.clone();
         let mut warnings = self.warnings.clone();
         // Adding or removing validators also makes a new definition, but leaves the operators as they are.
-        let may_change_operators = !matches!(content, Content::Validators(_) | Content::RemoveValidators(_));
+        let may_change_operators = !matches!(
+            content,
+            Content::Validators(_) | Content::ImportValidators(_) | Content::RemoveValidators(_)
+        );
         if let Some(new_definition) = content.new_definition(lock)?
             && may_change_operators
         {
@@ -478,6 +464,9 @@ impl CheckedChange {
         } else {
             None
         };
+        if let Some((keys, passphrase)) = &self.keys_to_import {
+            store::keys_to_import::write(&pending_changes.node.data(), keys, passphrase.as_ref())?;
+        }
         if let Some(suggestion) = new_suggestion {
             pending_changes.stored.store(&suggestion)?;
         }
@@ -503,6 +492,7 @@ impl CheckedChange {
             Content::Builders(list) if list.builders.iter().any(|builder| builder.trusted_gwei > 0) => {
                 "trust"
             }
+            Content::ImportValidators(_) => "import",
             _ if self.strands_validators => "remove",
             _ if self.exposes_whole_keys => "whole keys",
             _ => "yes",

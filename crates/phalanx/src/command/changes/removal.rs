@@ -2,31 +2,19 @@
 
 use std::path::Path;
 
-use anyhow::bail;
-use cluster::OperatorName;
 use cluster::words::count;
 use custody::KeystoreDirectory;
-use diagnosis::status::Peer;
-use error_help::Explanation;
 use reconfiguration::Content;
 use reconfiguration::exit_record::ExitRecord;
 use setup::suggestion::warnings::signed_exits;
 use staking::chain_view::{ChainView, ValidatorStatus};
 use store::exits::ExitStore;
-use store::lock_rotation::NodePaths;
 
 use super::consent::describe_notice_period;
 use super::pending_changes::PendingChanges;
-use crate::terminal;
 
 const SHARES_ARE_KEPT: &str = "Each node keeps its key shares of the removed validators until its operator deletes them, so they can still be exited or \
-     handed over. They cannot be added back. The other validators keep their keystores.";
-
-const ALL_NODES_RESTART: &str = "All nodes restart together between two slots. Only remove validators while the chain is finalising, and make a new backup \
-     afterwards.";
-
-const SMALL_CLUSTER_PAUSES: &str =
-    "a cluster of two or three nodes misses the duties of up to three slots when its nodes restart together";
+     handed over. The other validators keep their keystores.";
 
 /// With up to this many salts among its keystores, a node starts in time without its key cache.
 const FEW_SALTS: usize = 4;
@@ -40,12 +28,7 @@ pub(super) struct Review {
     pub(super) strands_validators: bool,
 }
 
-pub(super) fn review(
-    pending_changes: &PendingChanges<'_>,
-    content: &Content,
-    chain: &ChainView,
-    keystores: Option<&Path>,
-) -> Review {
+pub(super) fn review(pending_changes: &PendingChanges<'_>, content: &Content, chain: &ChainView) -> Review {
     let lock = &pending_changes.lock;
     let removed = content.removed_validators(lock);
 
@@ -93,21 +76,17 @@ pub(super) fn review(
         &ExitRecord::default(),
         partial_exits,
     ));
-    if lock.definition.operators.len() <= 3 {
-        warnings.push(SMALL_CLUSTER_PAUSES.to_owned());
-    }
-    warnings.extend(slow_start(&NodePaths::new(&data, keystores).keystores));
 
-    let notes = vec![when, SHARES_ARE_KEPT.to_owned(), ALL_NODES_RESTART.to_owned()];
+    let notes = vec![when, SHARES_ARE_KEPT.to_owned()];
     Review { lines, notes, warnings, strands_validators }
 }
 
-/// Returns a warning if the node will start slowly, because the removal invalidates its key cache.
-fn slow_start(keystores: &Path) -> Option<String> {
+/// Returns a warning if the node will start slowly, because the change invalidates its key cache.
+pub(super) fn slow_start(keystores: &Path) -> Option<String> {
     let salts = KeystoreDirectory::read(keystores, None).ok()?.0.count_salts();
     (salts > FEW_SALTS).then(|| {
         format!(
-            "your keystores have {salts} different salts, so your node may need up to {salts} seconds to unlock them after the removal. \
+            "your keystores have {salts} different salts, so your node may need up to {salts} seconds to unlock them after this change. \
              To avoid missed duties, first run `phalanx keys password-files` or `phalanx keys encrypt`, and restart the node"
         )
     })
@@ -125,27 +104,6 @@ fn describe(status: ValidatorStatus) -> (&'static str, bool) {
         | ValidatorStatus::WithdrawalPossible => ("exited", false),
         ValidatorStatus::WithdrawalDone => ("withdrawn", false),
     }
-}
-
-/// Fails if a peer reports another program or version than this node. A release that cannot remove validators ignores the suggestion, so
-/// its operator would never see it.
-pub(super) fn require_one_release(peers: &[Peer]) -> anyhow::Result<()> {
-    // The program's name and version may be followed by a commit in brackets.
-    let release = |peer: &Peer| Some(terminal::one_line(peer.program.as_deref()?.split(" (").next()?));
-    let Some(own) = peers.iter().find(|peer| peer.is_me).and_then(release) else { return Ok(()) };
-
-    for (position, peer) in peers.iter().enumerate() {
-        if let Some(other) = release(peer).filter(|other| *other != own) {
-            bail!(
-                Explanation::new(format!(
-                    "{} runs {other}, but this node runs {own}",
-                    OperatorName::at(position)
-                ))
-                .help("Upgrade all nodes to the same release of Phalanx before you remove validators")
-            );
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -171,27 +129,5 @@ mod tests {
             std::fs::rename(own.join("keystore-insecure-0.json"), keystores.join(name)).expect("moved");
         }
         assert!(slow_start(&keystores).is_some_and(|warning| warning.contains("5 different salts")));
-    }
-
-    #[test]
-    fn a_peer_with_another_release_is_named() {
-        let check = |other: Option<&str>| {
-            let own =
-                Peer { is_me: true, program: Some("Phalanx 0.9.0 (1a2b3c4)".to_owned()), ..Peer::default() };
-            let other = Peer { program: other.map(str::to_owned), ..Peer::default() };
-            require_one_release(&[own, other]).map_err(|error| error.to_string())
-        };
-        assert_eq!(
-            [None, Some("Phalanx 0.9.0"), Some("Phalanx 0.9.0 (ffff)")].map(check),
-            [Ok(()), Ok(()), Ok(())]
-        );
-
-        for other in ["Phalanx 0.8.0", "Charon v1.11.0"] {
-            let error = check(Some(other)).expect_err("it differs");
-            assert!(
-                error.contains(&format!("operator 1 runs {other}, but this node runs Phalanx 0.9.0")),
-                "{error}"
-            );
-        }
     }
 }

@@ -9,6 +9,7 @@ use cluster::{GroupKey, shown_address};
 use diagnosis::lido;
 use error_help::Explanation;
 use eth::Address;
+use reconfiguration::import::{Import, ImportedValidator};
 use reconfiguration::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use staking::chain_view::{ChainView, ValidatorStatus};
 use staking::validator_status::Named;
@@ -17,6 +18,7 @@ use store::clock::unix_now;
 use super::builders;
 use super::consent::{self, CheckedChange, CheckedSuggestion};
 use super::fee_table::{self, Row};
+use super::import::{self, OpenedKeys};
 use super::pending_changes::PendingChanges;
 use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
@@ -33,6 +35,13 @@ pub(in crate::command) enum Draft<'a> {
     /// The cluster has already made this change, so there is nothing to suggest. `phalanx suggest` fails with the enclosed error, which
     /// says so. `phalanx fleet`, which requests a change in several clusters, counts this cluster as done.
     Needless(anyhow::Error),
+}
+
+/// The addresses that the operator has given for added validators.
+#[derive(Clone, Copy)]
+pub(in crate::command) struct Addresses {
+    pub(in crate::command) withdrawal: Option<Address>,
+    pub(in crate::command) fee_recipient: Option<Address>,
 }
 
 /// Returns true if the suggested cluster change sets the builder list to exactly the builders that the cluster has already agreed on.
@@ -61,10 +70,15 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
             })
         }
         Suggest::Exit { validators, common, .. } => exits(common, validators),
-        Suggest::Validators { count, withdrawal_address, fee_recipient_address, common } => {
-            checked(common, |pending_changes| {
-                more_validators(pending_changes, *count, *withdrawal_address, *fee_recipient_address)
-            })
+        Suggest::Validators { count, withdrawal_address, fee_recipient_address, existing, common } => {
+            let addresses =
+                Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
+            match *count {
+                Some(count) => checked(common, |pending_changes| {
+                    Ok(Content::Validators(vec![more_validators(pending_changes, count, addresses)?]))
+                }),
+                None => draft_import(common, OpenedKeys::open(existing)?, addresses),
+            }
         }
         Suggest::RemoveValidators { validators, common, .. } => draft_removal(common, validators),
         Suggest::NewShares(common) => checked(common, |_| Ok(Content::NewShares)),
@@ -262,6 +276,61 @@ fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Draft<'
     })
 }
 
+/// Drafts a suggestion to import these keys, with this operator as their dealer.
+pub(in crate::command) fn draft_import(
+    flags: &SuggestFlags,
+    opened: OpenedKeys,
+    addresses: Addresses,
+) -> anyhow::Result<Draft<'_>> {
+    let pending_changes = PendingChanges::open(&flags.approver.node)?;
+    let keys: Vec<GroupKey> = opened.validators().collect();
+    let present = positions(&pending_changes);
+    if keys.iter().all(|key| present.contains_key(key)) {
+        return Ok(Draft::Needless(anyhow::anyhow!(
+            "nothing to import: these validators are already in the cluster"
+        )));
+    }
+
+    let chain = consent::chain(&pending_changes, &flags.approver)?;
+    let on_chain = import::look_up(&pending_changes, &chain, &keys)?;
+    opened.check_history(&pending_changes, &chain)?;
+
+    let mut fee_recipients = BTreeMap::new();
+    let mut validators = Vec::new();
+    for public_key in keys {
+        // If the flag contradicts the chain, the check of the suggestion says so.
+        let withdrawal = addresses.withdrawal.or(on_chain[&public_key].withdrawal).with_context(|| {
+            format!("{public_key} has no withdrawal address on chain, so set --withdrawal-address to the one it will get")
+        })?;
+        let fee_recipient = match fee_recipients.get(&withdrawal) {
+            Some(known) => *known,
+            None => {
+                more_validators(&pending_changes, 1, Addresses { withdrawal: Some(withdrawal), ..addresses })?
+                    .fee_recipient
+            }
+        };
+
+        fee_recipients.insert(withdrawal, fee_recipient);
+        validators.push(ImportedValidator { public_key, fee_recipient, withdrawal });
+    }
+
+    let import = Import { dealer: pending_changes.pool().me().0, timestamp: unix_now(), validators };
+    submit_unless_repeated(
+        pending_changes,
+        flags,
+        Content::ImportValidators(import.clone()),
+        |pending_changes, content| {
+            CheckedChange::of_import(
+                pending_changes,
+                &flags.approver,
+                (content, &import),
+                &on_chain,
+                Some(opened.keys),
+            )
+        },
+    )
+}
+
 /// Drafts a suggestion to remove the `named` validators, or all withdrawn validators if the list is empty.
 pub(in crate::command) fn draft_removal<'a>(
     flags: &'a SuggestFlags,
@@ -325,11 +394,10 @@ pub(super) fn positions(pending_changes: &PendingChanges<'_>) -> BTreeMap<GroupK
 fn more_validators(
     pending_changes: &PendingChanges<'_>,
     count: u32,
-    withdrawal: Option<Address>,
-    fee_recipient: Option<Address>,
-) -> anyhow::Result<Content> {
+    Addresses { withdrawal, fee_recipient }: Addresses,
+) -> anyhow::Result<NewValidators> {
     if let Some((withdrawal, fee_recipient)) = withdrawal.zip(fee_recipient) {
-        return Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]));
+        return Ok(NewValidators { count, fee_recipient, withdrawal });
     }
     let fees = Fees::read(pending_changes.node, &pending_changes.lock)?;
     let pair = |(position, validator): (usize, &cluster::Validator)| {
@@ -342,7 +410,7 @@ fn more_validators(
         "the cluster's validators use different withdrawal addresses, so set --withdrawal-address for the new ones",
     )?;
     if let Some(fee_recipient) = fee_recipient {
-        return Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]));
+        return Ok(NewValidators { count, fee_recipient, withdrawal });
     }
 
     // Stake of one owner should not pay its fees to another by default.
@@ -369,7 +437,7 @@ fn more_validators(
             ))
         );
     }
-    Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal }]))
+    Ok(NewValidators { count, fee_recipient, withdrawal })
 }
 
 /// Returns the value if all items are the same.

@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::NewCluster;
-use custody::{Keystore, LoadedKeystore};
+use custody::{Keystore, LoadedKeystore, Passphrase};
 use error_help::Explanation;
 use eth::PublicKeyBytes;
 use slashing::Interchange;
 use store::clock::EpochClock;
 use store::{cluster_files, names};
 
+use crate::command::histories;
 use crate::errors::Help;
+use crate::terminal;
 
 /// The instructions that are printed after existing validator keys have been split into key shares for a new cluster.
 pub(super) const AFTERWARDS: &str = "Splitting a key does not change the validator's withdrawal address. The on-chain address applies, whatever the cluster lock \
@@ -54,11 +56,54 @@ fn incomplete_search_warning(directory: &Path) -> String {
     format!("could not search all of {} for skipped keystores: check it manually", directory.display())
 }
 
+/// Fails if the operator has neither named history files nor confirmed that the keys have never signed.
+pub(in crate::command) fn require_history(files: &[PathBuf], is_never_signed: bool) -> anyhow::Result<()> {
+    if files.is_empty() && !is_never_signed {
+        bail!(
+            Explanation::new("splitting existing keys requires their signing history, or the validators could be slashed")
+                .help(
+                    "Stop every validator client that has these keys, export its slashing protection data (EIP-3076), and pass the \
+                     files with --signing-history"
+                )
+                .help("Use --no-signing-history only if the keys have never signed anything")
+        );
+    }
+    Ok(())
+}
+
+/// Reads the history files. One can be the response to a DELETE request of the keymanager API. If that response lists a key that could not
+/// be deleted, the validator client might still be signing with the key, so the call fails.
+pub(in crate::command) fn read_history(files: &[PathBuf]) -> anyhow::Result<Interchange> {
+    let history = histories::read(files)?;
+    if let Some(failure) = histories::failed_deletions(files).first() {
+        bail!(Explanation::new(failure.to_string()).help(
+            "Permanently stop that validator client, then export the signing history for all its keys and use that export instead of \
+             this file"
+        ));
+    }
+    Ok(history)
+}
+
+/// Decrypts the keystores to split, and warns about any that are left out.
+pub(in crate::command) fn load(
+    directory: &Path,
+    passphrase: Option<&Passphrase>,
+    is_never_signed: bool,
+) -> anyhow::Result<Vec<LoadedKeystore>> {
+    let keys = custody::load_directory_with(directory, passphrase)?;
+    if keys.is_empty() {
+        bail!("no keystores (keystore-*.json) found in {}", directory.display());
+    }
+
+    terminal::warn(examine_directory(directory, &keys, is_never_signed)?);
+    Ok(keys)
+}
+
 /// Checks the directory that holds the keystores to be split. Fails if the keystores are already key shares of a cluster.
 ///
 /// Returns warnings about keystores that are left out. `is_never_signed` is the user's claim that these keys have never signed. Files that
 /// look like slashing protection data contradict that claim, and also cause a warning.
-pub(super) fn examine_directory(
+fn examine_directory(
     directory: &Path,
     loaded: &[LoadedKeystore],
     is_never_signed: bool,

@@ -13,12 +13,12 @@ use error_help::Explanation;
 use reconfiguration::{Content, Id};
 use staking::validator_status::Named;
 
-use super::{newcomers, rows, screen, status};
+use super::{imports, newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::nicknames::Nicknames;
-use crate::command::changes::{self, CheckedSuggestion, Draft, Invited, Summary, fee_table};
+use crate::command::changes::{self, Addresses, CheckedSuggestion, Draft, Invited, Summary, fee_table};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -31,6 +31,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     // The named validators that no cluster has been seen to have.
     let mut unfound = BTreeSet::new();
     let mut fee_rows = None;
+    let mut import = None;
     let (mut words, consent) = match arguments {
         FleetSuggest::FeeRecipient { address, gas_limit, table, consent } => {
             fee_rows = fee_table::read(table)?;
@@ -81,6 +82,17 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             unfound.extend(validators.iter().copied().map(GroupKey));
             (vec!["remove-validators".to_owned(), wanted], consent)
         }
+        FleetSuggest::Validators { withdrawal_address, fee_recipient_address, existing, consent } => {
+            let addresses =
+                Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
+
+            // These words only resolve the nodes' settings. The keys replace the count below.
+            let words = ["suggest", "validators", "1"].map(str::to_owned);
+            let fleet = FleetChoice { fleet_dir: consent.choice.fleet_dir.clone(), clusters: Vec::new() };
+            import =
+                Some((imports::open_keys(existing, &consent.choice, resolve(&fleet, &words)?)?, addresses));
+            (words[1..].to_vec(), consent)
+        }
         FleetSuggest::NewShares(consent) => (vec!["new-shares".to_owned()], consent),
         FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice } => {
             return invite(choice, leaving, invitations, *no_wait);
@@ -118,6 +130,10 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
                 }
                 Ok(earlier
                     .note_draft(name, changes::draft_fee_table(common, &rows, gas_limit.map(|gas| gas.0))?))
+            }
+            Suggest::Validators { common, .. } => {
+                let (keys, addresses) = import.take().context("a key can only run in one cluster")?;
+                Ok(earlier.note_draft(name, changes::draft_import(common, keys, addresses)?))
             }
             suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
         }

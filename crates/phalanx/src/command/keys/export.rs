@@ -1,5 +1,7 @@
 //! `phalanx keys new-recipient` and `export`: hand removed validators over to whoever runs them next.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -13,7 +15,7 @@ use reconfiguration::removed::{Departure, StillSigned};
 use setup::joining::fingerprint;
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
-use store::{cluster_files, directory, names};
+use store::{DataDirectory, backups, cluster_files, directory, names, recovery};
 
 use super::removed::{self, Removal};
 use crate::arguments::KeysExport;
@@ -51,14 +53,14 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
 
     let node = &arguments.removed.node;
     let present = node.lock()?;
-    let removals = removed::find(&arguments.removed, &present)?;
+    let removals = latest_only(removed::find(&arguments.removed, &present)?);
     let chain = ChainFile::of(&node.data()).known(present.definition.fork_version)?;
     let spec = chain.context("this node does not know its network yet").help("Start the node once")?.spec;
     let now = EpochClock::of(&spec).current_epoch();
 
     let mut export = ShareExport::new(&spec);
     for removal in &removals {
-        let last_epoch = last_signed(removal, &present, now)?;
+        let last_epoch = last_signed(removal, &node.data(), &present, now)?;
         let path = removal.shares.keystores();
         let passphrase = passphrase::for_keystores(&path, arguments.validator_keys_password_file.as_deref())?;
         let keystores = ShareDirectory { path: &path, passphrase: passphrase.as_ref(), key_cache: None };
@@ -69,8 +71,8 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
     let validators = count(lines.len(), "validator");
     eprintln!(
         "This will export your key shares of {validators}:\n{}\nWith a threshold of exports, the recipient has the FULL KEYS and can \
-         exit these validators or get them slashed.\nFirst make a new backup and destroy the older ones: a cluster restored from \
-         those would sign for these validators again.\nExport them for one recipient only, and compare this verification code with the \
+         exit these validators or get them slashed.\nFirst destroy all backups from before the removal: a cluster restored from \
+         those could sign for these validators again.\nExport them for one recipient only, and compare this verification code with the \
          recipient by phone or in person:\n\n    {}\n",
         lines.join("\n"),
         verification_code(&recipient)
@@ -88,11 +90,36 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Keeps only the last removal of a validator that has left the cluster more than once. The shares of different removals do not combine.
+fn latest_only(mut removals: Vec<Removal>) -> Vec<Removal> {
+    removals.sort_by_key(|removal| Reverse(removal.lock.definition.removals()));
+
+    let mut seen = BTreeSet::new();
+    for removal in &mut removals {
+        removal.validators.retain(|key| seen.insert(*key));
+    }
+    removals.retain(|removal| !removal.validators.is_empty());
+    removals
+}
+
 /// Returns the last epoch in which the cluster can have signed for these validators. Fails if it may still sign for one.
-fn last_signed(removal: &Removal, present: &cluster::Lock, now: Epoch) -> anyhow::Result<Epoch> {
+fn last_signed(
+    removal: &Removal,
+    data: &DataDirectory,
+    present: &cluster::Lock,
+    now: Epoch,
+) -> anyhow::Result<Epoch> {
     let in_lock =
         present.validators.iter().map(|one| one.group_key).find(|key| removal.validators.contains(key));
-    let departure = Departure { is_in_lock: in_lock.is_some(), last_epoch: removal.shares.last_epoch() };
+    let has_imported_since = present.definition.imports() > removal.lock.definition.imports();
+    let departure = Departure {
+        is_in_lock: in_lock.is_some(),
+        last_epoch: removal.shares.last_epoch(),
+        possible_return_until: recovery::generation(data, present)
+            .last_old_epoch
+            .filter(|_| has_imported_since),
+        is_backed_up: backups::due(data, present.lock_hash, None).is_none(),
+    };
 
     match (departure.last_signed(now), in_lock) {
         (Ok(last), _) => Ok(last),
@@ -100,6 +127,10 @@ fn last_signed(removal: &Removal, present: &cluster::Lock, now: Epoch) -> anyhow
         (Err(StillSigned::Until(last)), _) => bail!(
             Explanation::new(format!("the cluster signs for these validators until the end of epoch {last}"))
                 .help("Run this command again after that epoch")
+        ),
+        (Err(StillSigned::InBackup), _) => bail!(
+            Explanation::new("this node has no backup of its current cluster lock, and older backups still list these validators")
+                .help("Run `phalanx backup`, destroy the older backups, then run this command again")
         ),
         (Err(_), _) => bail!(
             Explanation::new(format!(

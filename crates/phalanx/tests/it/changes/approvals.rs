@@ -12,6 +12,7 @@ use cluster::builders::BuilderList;
 use cluster::{Enr, GroupKey, Lock, NodeKey};
 use custody::EnvelopeKey;
 use eth::{SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
+use reconfiguration::import::{Import, ImportedValidator};
 use reconfiguration::{FeeGroup, NewValidators, Newcomer};
 use store::DataDirectory;
 use store::exits::ExitStore;
@@ -21,6 +22,9 @@ use super::*;
 
 /// The epoch of the suggested exits.
 const EXIT_EPOCH: Epoch = Epoch(5);
+
+/// A validator on the chain that the cluster lacks.
+const OUTSIDER: GroupKey = GroupKey(eth::PublicKeyBytes([0xab; 48]));
 
 /// One kind of suggestion. If it concerns validators, it names the second of two.
 struct Kind {
@@ -91,6 +95,18 @@ fn kinds() -> Vec<Kind> {
             &["validators: 2 → 5", NEW],
         ),
         ceremony(
+            Content::ImportValidators(Import {
+                dealer: 3,
+                timestamp: unix_now(),
+                validators: vec![ImportedValidator {
+                    public_key: OUTSIDER,
+                    fee_recipient: address,
+                    withdrawal: OLD.parse().expect("an address"),
+                }],
+            }),
+            &["validators: 2 → 3", OLD, NEW, "KNOWS THE FULL KEYS"],
+        ),
+        ceremony(
             Content::RemoveValidators(vec![1]),
             &["validators: 2 → 1", "1001  NAMED  active", "WILL MISS ALL DUTIES"],
         ),
@@ -118,7 +134,7 @@ impl Kind {
             }
             Content::Exit { .. } => &["exit validators", "NAMED"],
             Content::Validators(_) => &["3 validators: new validators use withdrawal address", NEW],
-            Content::RemoveValidators(_) => self.shown,
+            Content::ImportValidators(_) | Content::RemoveValidators(_) => self.shown,
             Content::NewShares => &["reshare the keys"],
             Content::ReplaceOperator { .. } => &["operator 0 leaves", "a new operator joins"],
             Content::AddOperators(_) => &["a new operator joins", "3 of 4 → 4 of 5"],
@@ -205,7 +221,9 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
         cluster.give_partial_exit(node);
     }
     let lock = Arc::new(scene.lock());
-    let settings = format!("beacon-node-endpoints = {:?}\n", scene.beacon().replace("--beacon-node=", ""));
+    let on_chain = lock.validators.iter().map(|one| one.group_key).chain([OUTSIDER]);
+    let beacon_node = start_with(HOODI, on_chain.map(|key| key.to_string()).collect()).0;
+    let settings = format!("beacon-node-endpoints = {beacon_node:?}\n");
     for kind in kinds() {
         let place = tempfile::tempdir().expect("a directory");
         let fleet = place.path();

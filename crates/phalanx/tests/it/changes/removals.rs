@@ -168,7 +168,13 @@ fn a_threshold_of_exports_gives_the_removed_key_and_nothing_else() {
     let with_secret = format!("keys export x --validators {removed} --recipient-file ../owner.key --yes");
     let said = scene.at(0, &with_secret).refused(&["does not contain a recipient's public key"]);
     assert!(!said.stderr.contains("AGE-SECRET"), "{}", said.stderr);
-    (0..3).for_each(|node| assert_has(&export(node, &removed).well().stderr, &[code, &removed]));
+
+    export(0, &removed).refused(&["has no backup of its current cluster lock"]);
+    fs::write(scene.cluster.join("passphrase"), "a sample, and no secret").expect("written");
+    for node in 0..3 {
+        scene.at(node, &format!("backup ../{node}.backup --password-file ../passphrase")).well();
+        assert_has(&export(node, &removed).well().stderr, &[code, &removed]);
+    }
 
     let combine = |key: &str, nodes: usize| {
         let files: String = (0..nodes).map(|node| format!(" --share-file {node}.shares")).collect();
@@ -232,4 +238,24 @@ fn removed_shares_can_sign_an_exit_and_survive_everything_but_their_own_deletion
     assert_eq!(listed()[0]["public_key"], removed);
     scene.at(0, &format!("keys drop-removed --validators {removed} --yes")).well();
     assert_eq!(listed(), json!([]));
+}
+
+#[test]
+fn dissolving_a_cluster_warns_of_removed_shares_only_while_a_node_has_some() {
+    let scene = Scene::new();
+    let removed = scene.validator(0);
+    (0..3).for_each(|node| scene.switch_to_removal(node, LAST_EPOCH));
+    let warns = |output: &str| {
+        let words =
+            format!("combine --node-dir node0 --node-dir node1 --node-dir node2 --output-dir {output} --yes");
+        scene.as_recipient(&words).well().stderr.contains("the keys of removed validators are not included")
+    };
+
+    for node in 0..2 {
+        scene.at(node, &format!("keys drop-removed --validators {removed} --yes")).well();
+    }
+    assert!(warns("first"));
+
+    scene.at(2, &format!("keys drop-removed --validators {removed} --yes")).well();
+    assert!(!warns("second"));
 }

@@ -20,19 +20,19 @@ impl ChainClient {
     /// On a node restored from a backup, a quiet epoch proves too little. The cluster may have replaced its key shares since the backup,
     /// and the nodes with the new shares may just be offline. If old and new shares both sign, the validator can get slashed.
     ///
-    /// So if no validator was live, a restored node reports the result as unknown, and the check keeps waiting. The node does so until all
+    /// So a restored node reports the result as unknown, and the check keeps waiting. The node does so until all
     /// peers or the operator confirm that the restored shares are current.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut liveness = self.query_liveness(epoch).await;
-        let is_quiet = liveness.as_ref().is_some_and(|liveness| liveness.live.is_empty());
         let is_restored = self.config.status.read(|state| state.is_restored);
-        if is_quiet && is_restored && self.state.doubts_shares.load(Ordering::SeqCst) {
+        let doubts_shares = is_restored && self.state.doubts_shares.load(Ordering::SeqCst);
+
+        if liveness.take_if(|_| doubts_shares).is_some_and(|liveness| liveness.live.is_empty()) {
             tracing::warn!(
                 topic = "backup", %epoch,
                 help = "run `phalanx status` for the next step",
                 "Restored node is still waiting: it cannot confirm that its key shares are current"
             );
-            liveness = None;
         }
         Input::Liveness { epoch, liveness }
     }

@@ -421,9 +421,13 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
     let present_cluster = (Lock::clone(lock), network, context.key.clone());
-    let plan = shares
+    let mut plan = shares
         .plan_change(present_cluster, change, Compatibility::PhalanxOnly)
         .map_err(|why| ceremony_error(&why))?;
+    if plan.import().is_some_and(|import| import.dealer == context.me) {
+        plan = store::keys_to_import::read(&config.data, config.validator_keys_passphrase.as_ref())?
+            .deal_in(plan);
+    }
     // The ceremony's journal may still need a passphrase even if the keystores no longer do. In that case, use the configured passphrase.
     let passphrase = keystore_passphrase.or_else(|| {
         let configured = config.validator_keys_passphrase.clone()?;

@@ -91,7 +91,10 @@ fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content
             }
             blocked
         }
-        Content::ExitFiles { .. } | Content::Builders(_) | Content::Validators(_) => Vec::new(),
+        Content::ExitFiles { .. }
+        | Content::Builders(_)
+        | Content::Validators(_)
+        | Content::ImportValidators(_) => Vec::new(),
         Content::RemoveValidators(_)
         | Content::NewShares
         | Content::ReplaceOperator { .. }

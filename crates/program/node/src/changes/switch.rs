@@ -48,6 +48,8 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
 /// - An earlier switch to it was interrupted.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
+    store::keys_to_import::remove_if_unused(&config.data, store::clock::unix_now());
+
     match first_action(config)? {
         FirstAction::Refuse => {
             // The operator has left the cluster. The node may have been killed before it archived its key shares, so archive them now.

@@ -29,6 +29,8 @@ pub(crate) struct StartupChecks {
     pub(crate) doppelganger_epochs: u64,
     /// The validators that have not passed the doppelganger check. `None` stands for all.
     pub(crate) unchecked: Option<BTreeSet<GroupKey>>,
+    /// Those among them that seem to have been handed over.
+    pub(crate) barred: BTreeSet<GroupKey>,
     pub(crate) is_restored: bool,
     /// The highest target epoch among the database's records, for the gap check. Known once the database is open.
     pub(crate) last_attested: Option<Epoch>,
@@ -67,15 +69,30 @@ impl StartupChecks {
             );
         }
         let runs_doppelganger_check = set_up_doppelganger_check(config, spec, precautions)?;
+        let barred = ledger_setup::barred_validators(&config.data);
+        log_barred(&barred);
+
         Ok(StartupChecks {
             trusts_ledger: precautions.trusts_ledger,
             doppelganger_epochs: if runs_doppelganger_check { config.doppelganger_epochs } else { 0 },
             unchecked: runs_doppelganger_check
                 .then(|| ledger_setup::unchecked_validators(&config.data))
                 .flatten(),
+            barred,
             is_restored: precautions.is_restored,
             last_attested: None,
         })
+    }
+}
+
+/// Tells the operator what to do about validators that attested elsewhere while the restored cluster was silent.
+pub(crate) fn log_barred(barred: &BTreeSet<GroupKey>) {
+    for validator in barred {
+        tracing::error!(
+            topic = "backup", %validator,
+            help = "if it was handed over, remove it again with `phalanx suggest remove-validators`. See docs/operate/remove-validators.md",
+            "Not signing for a validator that was attesting elsewhere after the restore"
+        );
     }
 }
 

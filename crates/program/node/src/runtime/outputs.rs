@@ -139,15 +139,20 @@ impl Runtime {
     }
 
     fn store_unchecked(&self, validators: &BTreeSet<GroupKey>) {
+        let barred = &self.parts.engine.barred();
+
         // From here on, the check is only about other clients.
-        self.parts.status.update(|state| state.is_restored = false);
-        if let Err(error) = ledger_setup::write_unchecked_validators(&self.parts.data, validators) {
-            tracing::warn!(
+        if self.parts.status.update(|state| std::mem::take(&mut state.is_restored)) {
+            crate::keeper::startup_checks::log_barred(barred);
+        }
+
+        match ledger_setup::write_unchecked_validators(&self.parts.data, validators, barred) {
+            Ok(()) => self.end_restore(),
+            Err(error) => tracing::warn!(
                 topic = "ledger", %error,
                 "Failed to save the doppelganger check's progress, so the next start will repeat it"
-            );
+            ),
         }
-        self.end_restore();
     }
 
     fn end_doppelganger_check(&self) {

@@ -158,7 +158,8 @@ impl Node {
         let began = unused_since.unwrap_or_else(|| clock.now());
         let mut engine = Engine::new(settings::engine(config, membership, spec, &startup_checks), began)
             .restored(startup_checks.is_restored)
-            .checking_only(startup_checks.unchecked.as_ref());
+            .checking_only(startup_checks.unchecked.as_ref())
+            .barring(&startup_checks.barred);
         if config.checks_gaps() {
             engine = engine.checking_gaps(startup_checks.last_attested);
         }

@@ -231,7 +231,11 @@ fn store(
     let history = signing_history(options, made);
     let files = NodeFiles {
         lock: &made.lock,
-        new_validators: if plan.is_reshare() { 0 } else { plan.validators() as usize },
+        new_validators: if plan.is_reshare() || plan.import().is_some() {
+            0
+        } else {
+            plan.validators() as usize
+        },
         network: &plan.network,
         key: &plan.key,
         shares: &made.shares,

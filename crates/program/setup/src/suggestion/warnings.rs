@@ -58,7 +58,7 @@ pub fn signed_exits(
     record: &ExitRecord,
     partial_exits: impl FnOnce() -> Vec<(GroupKey, SignedVoluntaryExit)>,
 ) -> Vec<String> {
-    if matches!(content, Content::Validators(_)) {
+    if matches!(content, Content::Validators(_) | Content::ImportValidators(_)) {
         return Vec::new();
     }
     if matches!(content, Content::RemoveValidators(_)) {

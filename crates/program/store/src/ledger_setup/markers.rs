@@ -17,6 +17,7 @@ use std::path::PathBuf;
 
 use cluster::GroupKey;
 use eth::Epoch;
+use serde::{Deserialize, Serialize};
 use slashing::Interchange;
 
 use super::{declaration, declared, exists, read_history};
@@ -24,6 +25,14 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 
 /// The size limit for the list of unchecked validators. It is enough for more than 100,000.
 const MAX_LIST_BYTES: usize = 16 << 20;
+
+/// The content of `keys-watched`, unless the check covers all validators.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Watched {
+    Unchecked(BTreeSet<GroupKey>),
+    WithBarred { unchecked: BTreeSet<GroupKey>, barred: BTreeSet<GroupKey> },
+}
 
 /// Returns whether the node must run the doppelganger check at this start. If so, makes sure that a marker file records the check, so that
 /// a restart resumes it.
@@ -130,23 +139,47 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
 /// Returns the validators that a running doppelganger check still covers. `None` stands for all, and is also the result for a marker that
 /// cannot be read.
 ///
-/// A restored node waits for another reason too. It checks single validators only if their keys were split.
+/// A restored node checks all validators, because peers that sign for one may be refusing another.
 pub fn unchecked_validators(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
-    let needs_none = data.node_state().is_restored() && !are_keys_split(data);
-    read_unchecked(data).or(needs_none.then(BTreeSet::new))
+    let (Watched::Unchecked(unchecked) | Watched::WithBarred { unchecked, .. }) = read_watched(data)?;
+    Some(unchecked)
 }
 
 /// Whether an unfinished check holds back a restored node, or any of these validators.
 pub fn is_checking_any(data: &DataDirectory, validators: &BTreeSet<GroupKey>) -> bool {
     let state = data.node_state();
     state.wait.is_some()
-        && match read_unchecked(data) {
+        && match unchecked_validators(data) {
             Some(listed) => !listed.is_disjoint(validators),
             None => state.is_restored() || !validators.is_empty(),
         }
 }
 
-fn read_unchecked(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
+/// Returns the unchecked validators that seem to have been handed over, and so never pass for being quiet.
+pub fn barred_validators(data: &DataDirectory) -> BTreeSet<GroupKey> {
+    match read_watched(data) {
+        Some(Watched::WithBarred { barred, .. }) => barred,
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Puts validators with imported keys under the doppelganger check, and takes those out of it that have left the cluster. A marker that
+/// stands for all validators stays as it is.
+pub(crate) fn update_unchecked(
+    data: &DataDirectory,
+    imported: &BTreeSet<GroupKey>,
+    removed: &BTreeSet<GroupKey>,
+) -> Result<(), Error> {
+    let before = match unchecked_validators(data) {
+        Some(listed) => listed,
+        None if data.node_state().wait.is_some() || imported.is_empty() => return Ok(()),
+        None => BTreeSet::new(),
+    };
+    let unchecked = before.difference(removed).chain(imported).copied().collect();
+    write_unchecked_validators(data, &unchecked, &(&barred_validators(data) - removed))
+}
+
+fn read_watched(data: &DataDirectory) -> Option<Watched> {
     let json = cluster_files::read("the marker file", &data.path(names::KEYS_WATCHED), "", MAX_LIST_BYTES);
     serde_json::from_slice(&json.ok()?).ok()
 }
@@ -158,8 +191,15 @@ fn read_unchecked(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
 pub fn write_unchecked_validators(
     data: &DataDirectory,
     validators: &BTreeSet<GroupKey>,
+    barred: &BTreeSet<GroupKey>,
 ) -> Result<(), Error> {
-    let json = serde_json::to_vec(validators).expect("keys always make JSON");
+    let watched = if barred.is_empty() {
+        Watched::Unchecked(validators.clone())
+    } else {
+        Watched::WithBarred { unchecked: validators.clone(), barred: barred.clone() }
+    };
+
+    let json = serde_json::to_vec(&watched).expect("keys always make JSON");
     directory::replace_file(&data.path(names::KEYS_WATCHED), &json, 0o644)
 }
 
@@ -306,12 +346,41 @@ mod tests {
     }
 
     #[test]
+    fn a_barred_validator_stays_barred_through_an_import_and_until_its_removal() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (data, other) = (DataDirectory::at(place.path()), GroupKey(eth::PublicKeyBytes([0xee; 48])));
+        let stored = || fs::read_to_string(data.path(names::KEYS_WATCHED)).expect("it is there");
+
+        write_unchecked_validators(&data, &[KEY].into(), &[KEY].into()).expect("written");
+        assert_eq!(stored(), format!(r#"{{"unchecked":["{KEY}"],"barred":["{KEY}"]}}"#));
+
+        update_unchecked(&data, &[other].into(), &[].into()).expect("written");
+        assert_eq!(
+            (unchecked_validators(&data), barred_validators(&data)),
+            (Some([KEY, other].into()), [KEY].into())
+        );
+
+        update_unchecked(&data, &[].into(), &[KEY].into()).expect("written");
+        assert_eq!(stored(), format!(r#"["{other}"]"#));
+    }
+
+    #[test]
+    fn an_import_never_narrows_a_check_of_all_validators() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        crate::backups::mark_restored(&data).expect("written");
+
+        update_unchecked(&data, &[KEY].into(), &[].into()).expect("written");
+        assert_eq!(unchecked_validators(&data), None);
+    }
+
+    #[test]
     fn the_marker_lists_the_unchecked_validators_and_otherwise_stands_for_all() {
         let place = tempfile::tempdir().expect("a directory");
         let data = DataDirectory::new(place.path().join(names::LOCK), place.path().join("ledger"));
         let marker = data.path(names::KEYS_WATCHED);
 
-        write_unchecked_validators(&data, &[KEY].into()).expect("written");
+        write_unchecked_validators(&data, &[KEY].into(), &[].into()).expect("written");
         assert_eq!(fs::read_to_string(&marker).expect("read"), format!(r#"["0x{}"]"#, "01".repeat(48)));
         assert_eq!(unchecked_validators(&data), Some([KEY].into()));
         assert!(is_checking_any(&data, &[KEY].into()));
@@ -324,9 +393,7 @@ mod tests {
         }
 
         crate::backups::mark_restored(&data).expect("written");
-        assert_eq!(unchecked_validators(&data), Some([].into()), "keys from a ceremony");
         assert!(is_checking_any(&data, &[].into()));
-        fs::write(data.path(names::KEYS_SPLIT), "").expect("written");
         assert_eq!(unchecked_validators(&data), None);
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use cluster::{Lock, NodeKey};
+use cluster::{GroupKey, Lock, NodeKey};
 use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes};
 use reconfiguration::switch::{Operation, Plan, carries_exits};
@@ -102,6 +102,7 @@ impl Switching<'_> {
                 // The directory of keystores may be missing, if the backup had no keystores.
                 make_directory(&self.paths.keystores)
             }
+            Operation::UpdateUnchecked => self.update_unchecked(),
             Operation::StoreReplacementProofs { add_own_report } => {
                 self.store_replacement_proofs(add_own_report)
             }
@@ -150,6 +151,17 @@ impl Switching<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// Only an import adds validators at a handover. A recovered lock may be several changes ahead, but its node is marked as restored, and
+    /// so checks all validators.
+    fn update_unchecked(&self) -> Result<(), Error> {
+        let only_in = |one: &Lock, other: &Lock| -> BTreeSet<GroupKey> {
+            one.removed_by(other).into_iter().map(|validator| validator.group_key).collect()
+        };
+
+        let (added, removed) = (only_in(&self.next, &self.previous), only_in(&self.previous, &self.next));
+        ledger_setup::update_unchecked(&self.paths.data, &added, &removed)
     }
 
     fn take_keystores(&mut self) -> Result<KeystoreIndex, Error> {

@@ -51,10 +51,11 @@ impl CheckedSuggestion<'_> {
         let mut lines = Vec::new();
         let mut warnings = self.checked.warnings.clone();
         match content {
-            // The list of builders is the same everywhere, and each exit or removal has to be read.
-            Content::Builders(_) | Content::Exit { .. } | Content::RemoveValidators(_) => {
-                lines.extend(self.checked.lines.clone())
-            }
+            // The list of builders is the same everywhere, and each exit, import or removal has to be read.
+            Content::Builders(_)
+            | Content::Exit { .. }
+            | Content::ImportValidators(_)
+            | Content::RemoveValidators(_) => lines.extend(self.checked.lines.clone()),
             // The operator has to see which validators they are, unless all of the cluster's get the same fees.
             Content::Fees { .. }
                 if content.validator_positions().len() < lock.validators.len()
@@ -145,6 +146,7 @@ fn kind(content: &Content) -> &'static str {
         Content::ExitFiles { .. } => "create exit files for the author",
         Content::Builders(_) => "set the builder list",
         Content::Validators(_) => "add validators",
+        Content::ImportValidators(_) => "import existing validators",
         Content::RemoveValidators(_) => "remove validators",
         Content::NewShares => "reshare the keys",
         Content::ReplaceOperator { .. } => "replace an operator",

@@ -24,6 +24,8 @@ pub(super) struct Snapshot {
     pub(super) backup_due: Option<BackupNeed>,
     /// How many validators the next lock removes, if it changes nothing else.
     pub(super) leaving_validators: Option<NonZeroUsize>,
+    /// How many validators the next lock appends, if it changes nothing else.
+    pub(super) joining_validators: Option<NonZeroUsize>,
     /// Status text for a node that was restored from a backup with outdated key shares. It shows the progress of recovering the current
     /// shares from an encrypted copy.
     pub(super) recovery: Option<String>,
@@ -118,12 +120,17 @@ impl Snapshot {
         };
         let leaving_validators =
             NonZeroUsize::new(removed.len()).filter(|_| next_lock.as_ref().is_some_and(only_removes));
+        let appended = next_lock
+            .as_ref()
+            .and_then(|next| next.validators.strip_prefix(&*protocol.context.lock.validators));
+        let joining_validators = appended.and_then(|appended| NonZeroUsize::new(appended.len()));
         let backup_due = backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash));
 
         Snapshot {
             backup_due: backup_due
                 .map(|need| if leaving_validators.is_some() { BackupNeed::NewLock } else { need }),
             leaving_validators,
+            joining_validators,
             recovery: protocol.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
             old_shares_failure: old_shares.as_ref().err().map(ToString::to_string),

@@ -373,6 +373,13 @@ fn waiting_text(context: &Context, snapshot: &Snapshot, waiting: Waiting) -> Str
             time(context.spec.first_slot(after(last))),
             after(last)
         ),
+        Waiting::Handover(last) if let Some(joining) = snapshot.joining_validators => format!(
+            "the doppelganger check for {} begins at {} (epoch {}). The node will load the new key shares automatically{}",
+            count(joining.get(), "imported validator"),
+            time(context.spec.first_slot(after(last))),
+            after(last),
+            keystore_hint(context)
+        ),
         Waiting::Handover(last) => format!(
             "the new key shares become active at {} (epoch {}). The node will switch to them automatically{}",
             time(context.spec.first_slot(after(last))),

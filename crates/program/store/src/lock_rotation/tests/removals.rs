@@ -1,4 +1,4 @@
-//! The switch to a lock that lacks some validators.
+//! The switch to a lock that lacks some validators, or has imported ones.
 
 use super::*;
 
@@ -81,4 +81,26 @@ fn only_the_named_shares_are_deleted_and_the_directory_goes_with_the_last() {
     removed.delete(lock, &[changing.key(2)].into()).expect("deleted");
     assert!(!removed.directory.exists());
     assert_eq!(changing.shares().len(), 1);
+}
+
+#[test]
+fn a_switch_puts_only_the_imported_validator_under_the_doppelganger_check() {
+    let mut cluster = fixtures::cluster();
+    let (mut next, shares) = (cluster.lock.clone(), cluster.nodes[2].shares.clone());
+    next.lock_hash = Root([9; 32]);
+    next.definition.count_import();
+
+    let imported = cluster.lock.validators.pop().expect("three validators").group_key;
+    cluster.nodes[2].shares.pop();
+    let uuid = cluster.lock.definition.uuid.clone();
+    cluster.lock.definition.remove_validators(&[2].into());
+    cluster.lock.definition.uuid = uuid;
+
+    let changing = Changing::to(cluster, next, shares);
+    fs::create_dir(changing.file(names::KEYS_TO_IMPORT)).expect("made");
+    changing.switch().expect("it switches");
+
+    assert_eq!(ledger_setup::unchecked_validators(&changing.data()), Some([imported].into()));
+    assert_eq!(changing.shares().len(), 3);
+    assert!(!changing.file(names::KEYS_TO_IMPORT).exists());
 }
