@@ -83,6 +83,8 @@ impl Unchecked {
 /// The wait of a restored node.
 #[derive(Debug)]
 struct RestoreWait {
+    /// The first full epoch of the wait. Earlier attestations may be the cluster's own, from before it lost its disks.
+    since: Epoch,
     quiet_from: Epoch,
     /// For each peer, the latest epoch in which it sent a partial attestation signature that is valid under this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
@@ -96,6 +98,10 @@ struct RestoreWait {
 
 impl RestoreWait {
     fn note_attested(&mut self, key: GroupKey, epoch: Epoch) {
+        if epoch < self.since {
+            return;
+        }
+
         let run = self.attested.entry(key).or_insert(epoch..=epoch);
         let (first, last) = (*run.start(), *run.end());
 
@@ -166,6 +172,7 @@ impl DoppelgangerCheck {
     /// Adds the wait of a restored node, which holds back all validators.
     pub fn wait_after_restore(&mut self) {
         self.restore = Some(RestoreWait {
+            since: self.next,
             quiet_from: self.next,
             verified: BTreeMap::new(),
             doubted: BTreeSet::new(),

@@ -424,6 +424,8 @@ fn report_on_chain(node: &mut Node, epoch: u64, on_chain: &[u8]) -> Outputs {
 #[test]
 fn a_restored_cluster_never_signs_for_a_handed_over_validator_even_during_its_outage() {
     let mut node = restored();
+    // The first search also finds what the cluster signed before the restore.
+    search(&mut node, 1, &Vec::from_iter(0..settings().validators));
     report_on_chain(&mut node, 2, &[6]);
     assert!(node.engine.waits_after_restore());
 
