@@ -31,7 +31,7 @@ pub(super) fn draw(nodes: u8, now: u64, random: &mut Random) -> Content {
             let validators = vec![Exiting { position: 0, index: ValidatorIndex(7) }];
             Content::Exit { epoch: Epoch(random.number() % 1000), validators }
         }
-        7 if one % 2 == 0 => Content::RemoveValidators(vec![random.below(2) as u32]),
+        7 if one.is_multiple_of(2) => Content::RemoveValidators(vec![random.below(2) as u32]),
         7 => {
             let validator = ImportedValidator {
                 public_key: existing_validator(1),
