@@ -13,12 +13,14 @@ use crate::findings::backup_advice;
 use crate::gather::operators;
 use crate::history::{ChainValidator, History, Steps};
 use crate::identity::Identity;
-use crate::losses::TOO_FEW_NODES;
+use crate::losses::{TOO_FEW_NODES, is_missed};
 use crate::observations::{Observations, program};
 use crate::protocol;
 use crate::status::{
-    BeaconNodes, DutyStatus, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Restart, Validator,
+    BeaconNodes, DutyStatus, Finding, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Restart,
+    Subject, Validator,
 };
+use crate::validator_status::Stage;
 use crate::verdict::diagnose;
 
 /// An operator's partial signature counts as late if it arrives more than 1/`LATE_PART` of a slot after the median of all operators'
@@ -35,7 +37,8 @@ impl NodeStatus {
         let mut verdict = diagnose(&facts);
         // A remembered failure names its own time.
         for finding in verdict.problems.iter_mut().filter(|finding| finding.failed_slot.is_none()) {
-            finding.since_s = Some(observed.onsets.of(finding, facts.now));
+            let seen = observed.onsets.of(finding, facts.now);
+            finding.since_s = Some(first_miss(finding, &facts, spec).map_or(seen, |missed| missed.min(seen)));
         }
 
         let operators = operators(identity, me, observed);
@@ -53,10 +56,13 @@ impl NodeStatus {
         {
             beacon_nodes.note_failed_nodes();
         }
-        let next = Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, &facts));
+        let is_idle = facts.has_no_duties() && !facts.stages.has([Stage::Queued, Stage::Activating]);
+        let next = Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, &facts), is_idle);
+
         let mut duties = Vec::new();
         // Older attestations are kept only to be counted, and other old duties only until a new one comes.
-        let oldest = crate::history::oldest_shown(slot, spec);
+        let latest = observed.history.duties.keys().next_back().filter(|_| facts.have_duties_ended());
+        let oldest = crate::history::oldest_shown(latest.map_or(slot, |duty| duty.slot.min(slot)), spec);
         for (duty, steps) in observed.history.duties.iter().rev() {
             if duty.slot < oldest {
                 continue;
@@ -121,6 +127,18 @@ impl NodeStatus {
         };
         self.validators = Some(validators.iter().map(listed).collect());
     }
+}
+
+/// Returns when the present run of missed duties began, in Unix seconds. A finding about them appears only after several misses.
+fn first_miss(finding: &Finding, facts: &Facts, spec: &Spec) -> Option<u64> {
+    let tallies = match finding.key {
+        Subject::Duties => facts.tallies(DutyKind::Attester),
+        Subject::Loss(kind) => facts.tallies(kind),
+        _ => return None,
+    };
+
+    let first = tallies.iter().take_while(|tally| is_missed(tally) && !tally.is_unknown).last()?;
+    Some(spec.genesis.genesis_time.saturating_add_signed(spec.slot_start_ns(first.slot) / 1_000_000_000))
 }
 
 impl Protocol {
@@ -279,6 +297,16 @@ mod tests {
             }),
             serde_json::json!({ "name": "charon", "old_peers": ["b", "<c>"], "full_block_nodes": ["a"], "lines": lines })
         );
+    }
+
+    #[test]
+    fn missed_duties_date_from_the_first_miss_in_a_row() {
+        use crate::samples::{healthy, spec, tally};
+
+        let facts = Facts { attestations: vec![tally(30, 0), tally(20, 0), tally(10, 1)], ..healthy(4) };
+        let since = |key| first_miss(&Finding { key, ..Finding::default() }, &facts, &spec());
+        let time = spec().genesis.genesis_time + 20 * spec().slot_duration_ms / 1_000;
+        assert_eq!([since(Subject::Loss(DutyKind::Attester)), since(Subject::Backup)], [Some(time), None]);
     }
 
     #[test]

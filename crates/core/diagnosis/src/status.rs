@@ -154,7 +154,7 @@ pub struct Change {
     pub title: String,
     /// The full hash of the suggested change. An operator who approves or rejects the change non-interactively identifies it by this hash.
     pub hash: String,
-    /// A full description of the suggested cluster change. Empty once `is_closed` is true.
+    /// A full description of the suggested cluster change. Once `is_closed` is true, only the addresses or builders that it names.
     pub details: Vec<String>,
     /// The operator who suggested the change.
     pub author: String,
@@ -172,8 +172,12 @@ pub struct Change {
     pub waits_for_me: bool,
     /// The operators that have approved.
     pub approved: Vec<String>,
+    /// The operators that have declined.
+    pub declined: Vec<String>,
     /// The operators that have neither approved nor declined this suggested change.
     pub missing: Vec<String>,
+    /// When the change was suggested, in Unix seconds.
+    pub created_s: u64,
     /// When the suggestion expires, in Unix seconds.
     pub expires_s: u64,
 }
@@ -367,6 +371,9 @@ pub struct Outlook {
     /// Whether the cluster would keep signing while this node restarts. `None` if the node already cannot do its duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
+    /// Whether no validator has duties or is about to get any, so that a restart costs nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_idle: bool,
     /// A human-readable description of the upcoming duties and of when a restart is safe, for the dashboard and the terminal.
     pub lines: Vec<String>,
 }

@@ -9,7 +9,7 @@ use staking::validator_status::Named;
 
 use super::shared::RunningNode;
 use super::values::{Gas, NamedBuilder, NamedBuilders, Operator, PathToWrite, address, duration, validator};
-use super::{BeaconNodes, NodeFiles, Secret, Signing};
+use super::{BeaconNodes, JsonFlag, NodeFiles, Secret, Signing};
 
 /// What an operator can suggest.
 #[derive(Debug, Subcommand)]
@@ -238,6 +238,8 @@ pub(crate) struct InviteFlags {
 #[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct Approver {
     #[command(flatten)]
+    json: JsonFlag,
+    #[command(flatten)]
     pub(crate) running: RunningNode,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
@@ -274,6 +276,8 @@ pub(crate) struct Approve {
 pub(crate) struct Decline {
     #[command(flatten)]
     pub(crate) chosen: Chosen,
+    #[command(flatten)]
+    json: JsonFlag,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]

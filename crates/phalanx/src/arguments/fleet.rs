@@ -144,6 +144,18 @@ pub(crate) enum FleetSuggest {
         #[command(flatten)]
         consent: FleetConsent,
     },
+    /// Exit validators. This cannot be undone
+    #[command(group = clap::ArgGroup::new("wanted").required(true))]
+    Exit {
+        /// Validator public keys, from any of the selected clusters
+        #[arg(long, value_name = "KEY", value_parser = super::values::validator_key, value_delimiter = ',', group = "wanted")]
+        validators: Vec<eth::PublicKeyBytes>,
+        /// Exit all eligible validators of the clusters in --clusters
+        #[arg(long, group = "wanted", requires = "clusters")]
+        all: bool,
+        #[command(flatten)]
+        consent: FleetConsent,
+    },
     /// Pre-sign exits to broadcast later, for example with Lido's ejector
     ///
     /// Does not wait for approvals. Once the other operators have approved, run the same command to write the files.
@@ -154,10 +166,14 @@ pub(crate) enum FleetSuggest {
         #[command(flatten)]
         consent: FleetConsent,
     },
-    /// Import validators with existing keys into one cluster, unless any cluster of the fleet already has them
-    #[command(mut_arg("split_existing_keys", |flag| flag.required(true)))]
+    /// Add validators with new keys to each cluster, or import existing keys into one
+    ///
+    /// An import is refused if any cluster of the fleet already has one of the keys.
     Validators {
-        /// Withdrawal address for validators that have none on chain yet
+        /// Number of validators with new keys to add to each cluster
+        #[arg(required_unless_present = "split_existing_keys", conflicts_with = "split_existing_keys")]
+        count: Option<u32>,
+        /// Withdrawal address for the validators [default: each cluster's, if it has only one. For existing keys, the one on chain]
         #[arg(long, value_name = "ADDRESS", value_parser = address)]
         withdrawal_address: Option<Address>,
         /// Fee recipient for the validators [default: the one of the cluster's validators with the same withdrawal address]
@@ -195,6 +211,8 @@ pub(crate) enum FleetSuggest {
         /// Write the file and exit. Run `phalanx fleet approve` once the new operator has joined
         #[arg(long)]
         no_wait: bool,
+        #[command(flatten)]
+        json: super::JsonFlag,
         #[command(flatten)]
         choice: FleetChoice,
     },
@@ -235,6 +253,8 @@ pub(crate) struct FleetConsent {
     /// Skip the confirmation prompt. Other operators' suggestions must then be given by ID
     #[arg(long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    json: super::JsonFlag,
     #[command(flatten)]
     pub(crate) choice: FleetChoice,
 }

@@ -16,6 +16,7 @@ mod import;
 mod invite;
 mod list;
 pub(super) mod nicknames;
+mod outcome;
 mod pending_changes;
 mod removal;
 mod screen;
@@ -32,7 +33,7 @@ pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
 pub(super) use screen::{comparison, operators, whole_keys};
 pub(super) use suggest::{
-    Addresses, Draft, draft, draft_fee_table, draft_import, draft_removal, keeps_the_builders,
+    Addresses, Draft, draft, draft_exits, draft_fee_table, draft_import, draft_removal, keeps_the_builders,
 };
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 

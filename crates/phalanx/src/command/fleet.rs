@@ -7,6 +7,7 @@ mod imports;
 mod join;
 mod membership;
 mod newcomers;
+mod outcome;
 mod restart;
 mod rows;
 mod screen;

@@ -9,6 +9,7 @@ mod fleet;
 mod import;
 mod removal;
 mod restored;
+mod scripted;
 mod snapshot;
 mod switch;
 mod warnings;
@@ -40,6 +41,12 @@ impl Cluster {
 
     /// The slots are longer on a machine that is slower than the reference machine.
     fn with_slots_of(reference_ms: u64) -> Cluster {
+        let cluster = Cluster::unpaid(reference_ms);
+        cluster.chain.pay(&cluster.directory(0).join("deposit-data.json")).well();
+        cluster
+    }
+
+    fn unpaid(reference_ms: u64) -> Cluster {
         let slot_ms = crate::pace::choose_slot_ms(reference_ms);
         let (place, chain) = (tempfile::tempdir().expect("a directory"), Chain::with_slots_of(slot_ms));
         let directory = place.path().join("cluster").display().to_string();
@@ -48,9 +55,7 @@ impl Cluster {
         run(params.iter().chain(&addresses).chain(&["--cluster-dir", &directory])).well();
         let mut ports: Vec<String> =
             devnet::run::ports::free(8).expect("free ports").iter().map(ToString::to_string).collect();
-        let cluster = Cluster { place, chain, monitoring: ports.split_off(4), ports };
-        cluster.chain.pay(&cluster.directory(0).join("deposit-data.json")).well();
-        cluster
+        Cluster { place, chain, monitoring: ports.split_off(4), ports }
     }
 
     fn directory(&self, node: usize) -> PathBuf {
@@ -80,17 +85,19 @@ impl Cluster {
     }
 
     fn start_with(&self, node: usize, more: &[&str]) -> Running {
+        let mut running = self.spawn(node, more);
+        running.wait_for("Node started");
+        running
+    }
+
+    fn spawn(&self, node: usize, more: &[&str]) -> Running {
         let peers = self.ports.iter().enumerate().filter(|(peer, _)| *peer != node);
         let peers: Vec<String> = peers.map(|(peer, port)| format!("{peer}={port}")).collect();
         let mut command = self
             .command(node, &["run", "--no-validator-api", "--monitoring-address", &self.monitoring[node]]);
         command.args(["--beacon-node-endpoints", &self.chain.url(), "--p2p-tcp-address", &self.ports[node]]);
         command.args(["--p2p-peers", &peers.join(",")]).args(more);
-        let mut running = Running::start(
-            command.arg("--validator-keys-dir").arg(self.directory(node).join("validator_keys")),
-        );
-        running.wait_for("Node started");
-        running
+        Running::start(command.arg("--validator-keys-dir").arg(self.directory(node).join("validator_keys")))
     }
 
     /// Waits until the node's status has this text, and returns all of it.

@@ -16,7 +16,7 @@ use super::figures::{Proposal, Totals};
 use super::file::FileError;
 use super::reader::{Reader, bounds, harmless, json, number};
 
-/// The size limit of an export. Ten years of 10,000 validators take less than half of it.
+/// The size limit of an export. Ten years of 10,000 validators take about 300 MB.
 pub const EXPORT_BYTES: usize = 512 << 20;
 
 pub(super) const FORMAT: u64 = 1;

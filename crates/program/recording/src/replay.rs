@@ -21,8 +21,8 @@ use wire::charon::Codec;
 use super::FORMAT;
 use super::line::Recorded;
 use super::lines::Lines;
+use super::retention::recordings;
 use super::schema::{Bytes, Cluster, Entry, Header};
-use super::writer::recordings;
 
 /// Why a recording cannot be replayed.
 #[derive(Debug, thiserror::Error)]

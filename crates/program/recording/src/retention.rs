@@ -11,8 +11,6 @@ use std::time::UNIX_EPOCH;
 
 use duty::Time;
 
-use super::writer::recordings;
-
 /// The number of latest recordings to keep, including the one being written.
 const LATEST_FILES: usize = 2;
 
@@ -52,6 +50,16 @@ pub fn downtimes(directory: &Path) -> Vec<Range<u64>> {
 pub fn start_of(file: &Path) -> Option<Time> {
     let (digits, _) = file.file_name()?.to_str()?.split_once('.')?;
     digits.parse().ok().map(Time)
+}
+
+/// Returns the recordings in a directory, oldest first.
+pub(super) fn recordings(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(directory)?.filter_map(|entry| Some(entry.ok()?.path()));
+    // Format 2 had no `.zst`.
+    let is_one = |path: &PathBuf| path.extension().is_some_and(|end| end == "jsonl" || end == "zst");
+    let mut files: Vec<_> = entries.filter(is_one).collect();
+    files.sort();
+    Ok(files)
 }
 
 /// Notes the time since the last write of an earlier run. Call this before the first recording of a run begins.

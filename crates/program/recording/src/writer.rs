@@ -25,7 +25,7 @@ use super::FORMAT;
 use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
 use super::quota::{Quotas, WAITING_BYTES};
-use super::retention;
+use super::retention::{self, recordings};
 use super::schema::{BeaconNodes, Bytes, Cluster, Entry, Header, Line};
 
 /// The file size in bytes at which a recording is rotated, regardless of its age.
@@ -429,16 +429,6 @@ fn is_routine(input: &Input) -> bool {
             | Input::WatermarkReply { .. }
             | Input::Message { message: PeerMessage::Status(_) | PeerMessage::BeaconNodes(_), .. }
     )
-}
-
-/// Returns the recordings in a directory, oldest first.
-pub(super) fn recordings(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(directory)?.filter_map(|entry| Some(entry.ok()?.path()));
-    // Format 2 had no `.zst`.
-    let is_one = |path: &PathBuf| path.extension().is_some_and(|end| end == "jsonl" || end == "zst");
-    let mut files: Vec<_> = entries.filter(is_one).collect();
-    files.sort();
-    Ok(files)
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ const MAX_BYTES: usize = 4 << 20;
 /// `attempts.json`.
 const MOST_SLOTS: usize = 1_024;
 
+const WHAT: &str = "failure history";
+
 /// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
@@ -36,7 +38,7 @@ const MODE: u32 = 0o644;
 /// # Errors
 /// The file exists, but cannot be read or is not a JSON list.
 pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> {
-    read_list(data, names::ATTEMPTS)
+    read_list(data, names::ATTEMPTS, WHAT)
 }
 
 /// Stores the outcome of the latest attempt by each beacon node, signer, peer or other dependency at each kind of work, such as building a
@@ -51,7 +53,7 @@ pub fn write<T: Serialize>(data: &DataDirectory, attempts: &[T]) -> Result<(), E
 /// Returns the slots whose failures, such as a missed block, the operator has acknowledged with `phalanx status --dismiss`. The set is
 /// empty if `dismissed-failures.json` is missing or damaged.
 pub fn dismissed(data: &DataDirectory) -> BTreeSet<Slot> {
-    read_list(data, names::DISMISSED).unwrap_or_default().into_iter().collect()
+    read_list(data, names::DISMISSED, WHAT).unwrap_or_default().into_iter().collect()
 }
 
 /// Records that the operator has acknowledged the duty failures in `slot` with `phalanx status --dismiss`, so that the status stops
@@ -65,23 +67,31 @@ pub fn dismiss(data: &DataDirectory, slot: Slot) -> Result<(), Error> {
     write_list(data, names::DISMISSED, &slots)
 }
 
-fn read_list<T: DeserializeOwned>(data: &DataDirectory, name: &'static str) -> Result<Vec<T>, Error> {
-    const WHAT: &str = "failure history";
+/// Reads a file with a JSON list, and skips the items that do not parse. `what` names the file in errors.
+pub(crate) fn read_list<T: DeserializeOwned>(
+    data: &DataDirectory,
+    name: &'static str,
+    what: &'static str,
+) -> Result<Vec<T>, Error> {
     let path = data.path(name);
     if !ledger_setup::exists(&path)? {
         return Ok(Vec::new());
     }
 
-    let json = cluster_files::read(WHAT, &path, "Delete the symlink", MAX_BYTES)?;
+    let json = cluster_files::read(what, &path, "Delete the symlink", MAX_BYTES)?;
     let items: Vec<serde_json::Value> = serde_json::from_slice(&json).map_err(|error| Error::Invalid {
-        what: WHAT,
+        what,
         path,
         why: Explanation::new(error.to_string()).help("Delete the file"),
     })?;
     Ok(items.into_iter().filter_map(|item| serde_json::from_value(item).ok()).collect())
 }
 
-fn write_list<T: Serialize>(data: &DataDirectory, name: &'static str, items: &[T]) -> Result<(), Error> {
+pub(crate) fn write_list<T: Serialize>(
+    data: &DataDirectory,
+    name: &'static str,
+    items: &[T],
+) -> Result<(), Error> {
     let json = serde_json::to_vec(items).expect("numbers and texts are representable in JSON");
     directory::replace_file(&data.path(name), &json, MODE)
 }

@@ -55,6 +55,7 @@ pub mod lock_rotation;
 pub mod migrations;
 pub mod names;
 mod node_state;
+pub mod past_changes;
 pub mod peer_watermarks;
 pub mod permissions;
 pub mod prohibitions;

@@ -214,9 +214,12 @@ table! {
     /// The slots whose failures, such as a missed block, the operator has acknowledged with `phalanx status --dismiss`.
     pub DISMISSED = "dismissed-failures.json":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Read;
+    /// What became of each suggested change. No duty depends on it.
+    pub PAST_CHANGES = "past-changes.json":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The history of what the validators have earned. No duty depends on it.
     pub EARNINGS = "earnings.sqlite":
-        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
+        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Stays, access: Write;
     /// The directory with the duty traces: recordings of everything that the duty engine received, which `phalanx replay` reads.
     pub RECORD = "record":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;

@@ -38,7 +38,13 @@ impl Outlook {
     ///
     /// `restart` is `None` while the node is not working. The restart advice is then omitted, because "safe to restart" would suggest that
     /// all is well.
-    pub(super) fn of(history: &History, slot: Slot, spec: &Spec, restart: Option<Restart>) -> Outlook {
+    pub(super) fn of(
+        history: &History,
+        slot: Slot,
+        spec: &Spec,
+        restart: Option<Restart>,
+        is_idle: bool,
+    ) -> Outlook {
         let planned = history.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
         proposals.sort_unstable();
@@ -61,6 +67,7 @@ impl Outlook {
         }
         let quiet_slots = if restart == Some(Restart::Stops) { 0 } else { quiet_slots(history, slot, spec) };
         lines.extend(restart.map(|restart| match (restart, quiet_slots) {
+            _ if is_idle => "Safe to restart: no validator has duties".to_owned(),
             (Restart::Stops, _) => "Do not restart: the cluster would stop".to_owned(),
             (Restart::AlwaysStops, 0) => {
                 "Restarting stops this cluster, so a duty may be missed if you restart now".to_owned()
@@ -74,7 +81,7 @@ impl Outlook {
 
         let attesting = history.planned.values().flat_map(|planned| &planned.attesting);
         let attestation = attesting.filter(|at| **at > slot).min().copied();
-        Outlook { proposals, sync_members, quiet_slots, attestation, restart, lines }
+        Outlook { proposals, sync_members, quiet_slots, attestation, restart, is_idle, lines }
     }
 }
 
@@ -138,14 +145,19 @@ mod tests {
             };
             history.borrow_mut().happened(&Input::Resolved(duties), Time(0), &spec);
         };
-        let at = |slot| Outlook::of(&history.borrow(), Slot(slot), &spec, Some(Restart::Survived));
+        let at = |slot| Outlook::of(&history.borrow(), Slot(slot), &spec, Some(Restart::Survived), false);
         report(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
         assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
         report(Vec::new(), DutyKind::PayloadAttestation);
         assert_eq!([5, 19, 20, 21].map(|slot| at(slot).quiet_slots), [14, 0, 0, 10]);
         assert_eq!(at(5).lines[1], "Safe to restart for the next 2 minutes", "168 seconds are not 3 minutes");
-        assert_eq!(Outlook::of(&history.borrow(), Slot(5), &spec, None).lines, ["No upcoming proposals"]);
-        let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops));
+        assert_eq!(
+            Outlook::of(&history.borrow(), Slot(5), &spec, None, false).lines,
+            ["No upcoming proposals"]
+        );
+        let idle = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Survived), true);
+        assert_eq!(idle.lines[1], "Safe to restart: no validator has duties");
+        let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops), false);
         assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
         let duty = Duty::new(Slot(4), DutyKind::Attester);
         history.borrow_mut().note_event(

@@ -28,6 +28,7 @@ pub(in crate::command) use self::confirmation::{print_for_decision, warn_if_shor
 use self::readiness::require_ready_for_ceremony;
 use self::texts::describe_group;
 pub(super) use self::texts::{describe_next_steps, describe_notice_period};
+use super::outcome::Outcome;
 use super::pending_changes::PendingChanges;
 use super::{builders, import, screen};
 use crate::arguments::Approver;
@@ -370,6 +371,7 @@ impl CheckedChange {
             warnings.extend(screen::lost_margin(&lock.definition, &new_definition));
         }
         warnings.extend(conflicts(pending_changes.pool(), entry, unix_now()));
+        warnings.iter().for_each(|warning| crate::json::add_warning(warning));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
@@ -428,11 +430,12 @@ impl CheckedChange {
         self.sign_and_store(pending_changes, entry, new_suggestion)?;
         let updated_entry =
             pending_changes.pool().entry(entry.id).context("the suggestion no longer exists")?;
-        let done = if needs_our_approval {
-            "You have approved this change."
+        let (outcome, done) = if needs_our_approval {
+            (Outcome::Approved, "You have approved this change.")
         } else {
-            "Suggestion created. It does not need your approval."
+            (Outcome::Suggested, "Suggestion created. It does not need your approval.")
         };
+        outcome.report(pending_changes, entry.id);
         terminal::say(&format!("\n{done} {}", describe_next_steps(pending_changes, updated_entry)))?;
         pending_changes.warn_unless_running();
         Ok(())

@@ -11,6 +11,7 @@ use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
 use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
+use super::outcome::Outcome;
 use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::{Approve, Approver, Decline};
@@ -36,6 +37,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
             entry.id,
             consent::describe_next_steps(&pending_changes, &entry)
         ))?;
+        Outcome::Unchanged.report(&pending_changes, entry.id);
         pending_changes.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
     }
@@ -116,6 +118,7 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
             .help("If the invitation has been used, retract the suggestion shown by `phalanx changes`")?;
         PendingInvitation::remove(&pending_changes.stored)?;
         terminal::say("Invitation retracted. It can no longer be used.")?;
+        crate::json::set_result(Outcome::InvitationRetracted);
         return Ok(ExitCode::SUCCESS);
     }
     let none = "you have no open suggestion to retract";
@@ -141,13 +144,14 @@ fn say_no(
     let me = pending_changes.pool().me();
     if entry.said(Kind::Decline).contains(&me) {
         terminal::say(&format!("You have already declined {id}."))?;
+        Outcome::Unchanged.report(pending_changes, id);
         return Ok(ExitCode::SUCCESS);
     }
     require_open(entry)?;
-    let (verb, prompt) = if entry.author == me {
-        ("retract", "Permanently retract this suggestion for all operators?")
+    let (outcome, verb, prompt) = if entry.author == me {
+        (Outcome::Retracted, "retract", "Permanently retract this suggestion for all operators?")
     } else {
-        ("decline", "Permanently decline this suggestion?")
+        (Outcome::Declined, "decline", "Permanently decline this suggestion?")
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.pool().clone().decline(id, unix_now()).with_context(cannot)?;
@@ -165,6 +169,7 @@ fn say_no(
     pending_changes.stored.store(&decline)?;
     pending_changes.stored.drop_held_signatures(id);
     drop(claim);
+    outcome.report(pending_changes, id);
     let after = pending_changes.pool().entry(id).context("the suggestion no longer exists")?;
     terminal::say(&if screen::is_open(after) {
         "\nDeclined. This node will not sign anything for this suggestion, but it can still go ahead if enough other operators approve."

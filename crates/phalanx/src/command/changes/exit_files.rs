@@ -23,6 +23,7 @@ use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
 use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
+use super::outcome::Outcome;
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
@@ -65,6 +66,10 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
                 count(written, "new exit file")
             ))?;
         }
+        if let Next::Nothing { .. } = next {
+            crate::json::set_result(Outcome::FilesComplete { new_files: written });
+        }
+
         let id = match next {
             Next::Nothing { .. } if written > 0 => return Ok(()),
             Next::Nothing { held } => {
@@ -75,6 +80,7 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
             }
             Next::Wait { id, text } => {
                 terminal::say(&format!("Suggestion {id} is still open. {text}"))?;
+                Outcome::Unchanged.report(&PendingChanges::open(&arguments.common.approver.node)?, id);
                 id
             }
             Next::Approve(proposal) => {

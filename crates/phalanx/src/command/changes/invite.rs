@@ -13,6 +13,7 @@ use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
 use super::consent::{self, CheckedChange, ConsentFlags};
+use super::outcome::Outcome;
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::screen;
 use crate::arguments::InviteFlags;
@@ -38,6 +39,10 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
         }
         terminal::say(&invitation(line, pending.expires, flags.qr))?;
         if flags.no_wait {
+            crate::json::set_result(Outcome::Invited {
+                invitation: line.clone(),
+                expires_s: pending.expires.into(),
+            });
             return terminal::say("Once the new operator has joined, run `phalanx approve`.");
         }
         eprintln!(
@@ -52,6 +57,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
         return checked.approve(&mut pending_changes, (&entry, None), ConsentFlags::default());
     }
     checked.show(&pending_changes, &entry, false)?;
+    Outcome::Suggested.report(&pending_changes, entry.id);
     terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
 }
 

@@ -1,30 +1,46 @@
 //! `phalanx changes`: lists the cluster changes that operators have suggested.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use cluster::{Lock, utc_time};
-use qbft::PeerIndex;
-use reconfiguration::{Entry, Id, Kind, State};
-use serde_json::{Value, json};
+use cluster::{Lock, OperatorName, utc_time};
+use reconfiguration::{Entry, Id};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
+use store::past_changes::{self, ChangeRecord};
 
+use super::outcome::Listed;
 use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::Changes;
 use crate::terminal;
 
-/// Lists all changes that have been suggested for the current cluster lock, the oldest first.
+/// The maximum number of deleted suggestions in the text. JSON has all of them.
+const SHOWN_PAST: usize = 10;
+
+/// Lists the changes that have been suggested, the oldest first.
 pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     let pending_changes = PendingChanges::open(&arguments.node)?;
     let entries = pending_changes.pool().entries();
+    let lock_hash = pending_changes.lock.lock_hash;
+
+    let present = Vec::from_iter(entries.iter().map(|entry| ChangeRecord::of(entry, lock_hash, unix_now())));
+    let past = past_changes::read(&arguments.node.data(), &present, lock_hash).unwrap_or_else(|error| {
+        terminal::warning(&error.to_string());
+        Vec::new()
+    });
+
     if arguments.json {
-        let numbers = numbers(&pending_changes.lock, &entries);
-        let all: Vec<Value> =
-            entries.iter().map(|entry| in_json(&pending_changes, entry, numbers.get(&entry.id))).collect();
+        let mut numbers = numbers(&pending_changes.lock, &entries);
+        let listed =
+            entries.iter().map(|entry| Listed::of(&pending_changes, entry, numbers.remove(&entry.id)));
+        let all: Vec<Listed> = past.into_iter().map(Listed::past).chain(listed).collect();
         crate::json::set_verbatim(serde_json::to_string_pretty(&all)?);
     } else {
+        for record in &past[past.len().saturating_sub(SHOWN_PAST)..] {
+            terminal::say(&past_text(record))?;
+        }
+
         let none = "No suggested changes for the current cluster lock. Create one with `phalanx suggest`.";
         terminal::say(&if entries.is_empty() {
             none.to_owned()
@@ -45,6 +61,12 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The node has written the record, and nothing in it is signed.
+fn past_text(ChangeRecord { id, title, author, state, created_s, .. }: &ChangeRecord) -> String {
+    let head = terminal::one_line(&format!("{id:.8}  {title}, by {}", OperatorName::at(*author)));
+    format!("{head}\n  {}; suggested at {}", state.name(), utc_time(*created_s))
+}
+
 /// Computes the verification codes for the suggested cluster changes that are still pending and add an operator. Operators compare such a
 /// code to confirm who is joining. `entries` must be sorted oldest first.
 ///
@@ -58,35 +80,4 @@ fn numbers(lock: &Lock, entries: &[&Entry]) -> BTreeMap<Id, String> {
         }
     }
     newest.values().filter_map(|entry| Some((entry.id, screen::number(lock, entry)?))).collect()
-}
-
-fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry, number: Option<&String>) -> Value {
-    let now = unix_now();
-    let positions = |operators: BTreeSet<PeerIndex>| operators.iter().map(|one| one.0).collect::<Vec<_>>();
-    let state = match entry.state(now) {
-        State::Open => "open",
-        State::Agreed => "agreed",
-        State::Done => "done",
-        State::Withdrawn => "withdrawn",
-        State::Declined => "declined",
-        State::Failed => "failed",
-        State::Overtaken => "overtaken",
-        State::Expired => "expired",
-    };
-    json!({
-        "id": entry.id.hex(),
-        "title": entry.content().title(),
-        "state": state,
-        "waits_for_me": pending_changes.pool().waits_for_me(entry, now),
-        "author": entry.author.0,
-        "created_s": entry.suggestion.created,
-        "expires_s": entry.suggestion.expires,
-        "needed": entry.needed.count,
-        "approved": positions(entry.approved()),
-        "declined": positions(entry.said(Kind::Decline)),
-        "failed": positions(entry.said(Kind::Failure)),
-        "missing": positions(entry.missing()),
-        "number": number,
-        "content": entry.content(),
-    })
 }

@@ -157,7 +157,7 @@ impl<'a> PendingChanges<'a> {
 
     pub(super) fn warn_unless_running(&self) {
         if let Some(why) = self.absence() {
-            eprintln!("warning: {why}");
+            crate::terminal::warning(&why);
         }
     }
 

@@ -3,10 +3,9 @@
 //! The operator who suggests a change cannot add free text: the description is generated from numbers, keys and addresses. The one
 //! exception is that operator's nickname, which is always shown with their operator number.
 
-use cluster::words::count;
-use cluster::{Lock, OperatorName, shown_address, utc_time};
+use cluster::{Lock, OperatorName, utc_time};
 use qbft::PeerIndex;
-use reconfiguration::{Content, Entry, FeeGroup, Kind, NewValidators, State, SuggestionPool};
+use reconfiguration::{Content, Entry, Kind, State, SuggestionPool};
 use setup::joining::fingerprint;
 pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
 use store::clock::unix_now;
@@ -50,36 +49,7 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
 /// Returns display lines for the details that a suggested cluster change's one-line title omits: fee recipients, gas limits, withdrawal
 /// addresses or builder names. Empty for a change that has none of these.
 pub(super) fn named_values(content: &Content) -> Vec<String> {
-    match content {
-        Content::Fees { groups, .. } => {
-            let line = |group: &FeeGroup| {
-                let validators = count(group.validators.len(), "validator");
-                format!(
-                    "{validators}: fee recipient {}, gas limit {}",
-                    shown_address(group.fee_recipient),
-                    group.gas_limit
-                )
-            };
-            groups.iter().map(line).collect()
-        }
-        Content::Validators(groups) => {
-            let line = |group: &NewValidators| {
-                let validators = count(u64::from(group.count), "validator");
-                let withdrawal = shown_address(group.withdrawal);
-                format!(
-                    "{validators}: withdrawal address {withdrawal}, fee recipient {}",
-                    shown_address(group.fee_recipient)
-                )
-            };
-            groups.iter().map(line).collect()
-        }
-        Content::Builders(list) => list
-            .builders
-            .iter()
-            .map(|builder| format!("builder {}", terminal::one_line(&builder.name())))
-            .collect(),
-        _ => Vec::new(),
-    }
+    store::past_changes::values(content).iter().map(|line| terminal::one_line(line)).collect()
 }
 
 /// Returns true if this suggested cluster change is awaiting approvals or being executed.

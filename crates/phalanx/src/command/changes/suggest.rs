@@ -19,6 +19,7 @@ use super::builders;
 use super::consent::{self, CheckedChange, CheckedSuggestion};
 use super::fee_table::{self, Row};
 use super::import::{self, OpenedKeys};
+use super::outcome::Outcome;
 use super::pending_changes::PendingChanges;
 use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
@@ -69,7 +70,7 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
                 Ok(Content::Builders(builders::next_list(&pending_changes.node.data(), builders)))
             })
         }
-        Suggest::Exit { validators, common, .. } => exits(common, validators),
+        Suggest::Exit { validators, common, .. } => draft_exits(common, validators),
         Suggest::Validators { count, withdrawal_address, fee_recipient_address, existing, common } => {
             let addresses =
                 Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
@@ -128,6 +129,7 @@ fn go_on_with<'a>(
     }
     if !pending_changes.pool().waits_for_me(&entry, now) {
         pending_changes.warn_unless_running();
+        Outcome::Unchanged.report(&pending_changes, entry.id);
         return Ok(Draft::Wait {
             id: entry.id,
             text: consent::describe_next_steps(&pending_changes, &entry),
@@ -261,7 +263,10 @@ fn submit_fees<'a>(
 }
 
 /// Drafts a suggestion to exit the `named` validators, or all validators that can exit if the list is empty.
-fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Draft<'a>> {
+pub(in crate::command) fn draft_exits<'a>(
+    flags: &'a SuggestFlags,
+    named: &[Named],
+) -> anyhow::Result<Draft<'a>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
     let keys = keys(&pending_changes, named, Some(&chain))?;

@@ -38,6 +38,7 @@ pub(in crate::command) fn able(
     }
     if !left_out.is_empty() {
         eprintln!("{} cannot exit now:\n{}", count(left_out.len(), "validator"), left_out.join("\n"));
+        left_out.iter().for_each(|line| crate::json::add_warning(line.trim_start()));
     }
     Ok(able)
 }

@@ -13,6 +13,7 @@ use error_help::Explanation;
 use reconfiguration::{Content, Id};
 use staking::validator_status::Named;
 
+use super::outcome::{Answer, InCluster, Outcome};
 use super::{imports, newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
@@ -73,16 +74,37 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             )
         }
         FleetSuggest::RemoveValidators { validators, consent, .. } => {
-            let keys: Vec<String> = validators.iter().map(ToString::to_string).collect();
-            let wanted = if keys.is_empty() {
-                "--withdrawn".to_owned()
-            } else {
-                format!("--validators={}", keys.join(","))
-            };
             unfound.extend(validators.iter().copied().map(GroupKey));
-            (vec!["remove-validators".to_owned(), wanted], consent)
+            (vec!["remove-validators".to_owned(), flag_for(validators, "--withdrawn")], consent)
         }
-        FleetSuggest::Validators { withdrawal_address, fee_recipient_address, existing, consent } => {
+        FleetSuggest::Exit { validators, consent, .. } => {
+            unfound.extend(validators.iter().copied().map(GroupKey));
+            (vec!["exit".to_owned(), flag_for(validators, "--all")], consent)
+        }
+        FleetSuggest::Validators {
+            count: Some(count),
+            withdrawal_address,
+            fee_recipient_address,
+            consent,
+            ..
+        } => {
+            let mut words = vec!["validators".to_owned(), count.to_string()];
+            for (flag, address) in
+                [("withdrawal", withdrawal_address), ("fee-recipient", fee_recipient_address)]
+            {
+                words.extend(
+                    address.map(|address| format!("--{flag}-address={}", cluster::shown_address(address))),
+                );
+            }
+            (words, consent)
+        }
+        FleetSuggest::Validators {
+            count: None,
+            withdrawal_address,
+            fee_recipient_address,
+            existing,
+            consent,
+        } => {
             let addresses =
                 Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
 
@@ -94,7 +116,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             (words[1..].to_vec(), consent)
         }
         FleetSuggest::NewShares(consent) => (vec!["new-shares".to_owned()], consent),
-        FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice } => {
+        FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice, .. } => {
             return invite(choice, leaving, invitations, *no_wait);
         }
         FleetSuggest::RemoveOperator { leaving, consent } => {
@@ -114,13 +136,19 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             Suggest::ExitFiles(arguments) => {
                 Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
             }
-            Suggest::RemoveValidators { validators, common, withdrawn: false } => {
+            Suggest::RemoveValidators { validators, common, withdrawn: false }
+            | Suggest::Exit { validators, common, all: false } => {
                 let own = own_validators(common, &mut unfound)?;
                 let named: Vec<Named> = validators.iter().copied().filter(|named| own(named)).collect();
                 if named.is_empty() {
                     return Ok(Vec::new());
                 }
-                Ok(earlier.note_draft(name, changes::draft_removal(common, &named)?))
+                let draft = if let Suggest::Exit { .. } = **suggest {
+                    changes::draft_exits
+                } else {
+                    changes::draft_removal
+                };
+                Ok(earlier.note_draft(name, draft(common, &named)?))
             }
             Suggest::FeeRecipient { gas_limit, common, .. } if let Some(rows) = &fee_rows => {
                 let own = own_validators(common, &mut unfound)?;
@@ -131,7 +159,9 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
                 Ok(earlier
                     .note_draft(name, changes::draft_fee_table(common, &rows, gas_limit.map(|gas| gas.0))?))
             }
-            Suggest::Validators { common, .. } => {
+            Suggest::Validators { common, .. }
+                if matches!(arguments, FleetSuggest::Validators { count: None, .. }) =>
+            {
                 let (keys, addresses) = import.take().context("a key can only run in one cluster")?;
                 Ok(earlier.note_draft(name, changes::draft_import(common, keys, addresses)?))
             }
@@ -143,6 +173,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     }
 
     let has_reported = earlier.print()?;
+    outcome.clusters.append(&mut earlier.clusters);
     if !has_reported || !drafts.is_empty() {
         outcome = decide(drafts, outcome, (consent.yes, None))?;
     }
@@ -154,7 +185,12 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             digits.join(" ")
         ))?;
     }
-    Ok(outcome.code())
+    Ok(outcome.finish())
+}
+
+fn flag_for(validators: &[eth::PublicKeyBytes], without_any: &str) -> String {
+    let keys: Vec<String> = validators.iter().map(ToString::to_string).collect();
+    if keys.is_empty() { without_any.to_owned() } else { format!("--validators={}", keys.join(",")) }
 }
 
 /// Returns a test for whether a public key belongs to this node's cluster, and takes that cluster's validators out of `unfound`.
@@ -183,6 +219,7 @@ struct EarlierWork<'a> {
     /// The IDs of the cluster changes that an earlier run of this `phalanx fleet` command has already proposed, and that the other
     /// operators may still have to approve.
     waiting_ids: Vec<Id>,
+    clusters: Vec<InCluster>,
 }
 
 impl<'a> EarlierWork<'a> {
@@ -194,13 +231,18 @@ impl<'a> EarlierWork<'a> {
     /// - If the change is done or would make no difference, adds the cluster to `self.changed`.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
-            Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
-            Draft::Approve(suggestion) => return vec![*suggestion],
+            Draft::Approve(suggestion) if !changes::keeps_the_builders(&suggestion) => {
+                return vec![*suggestion];
+            }
             Draft::Wait { id, .. } => {
                 self.suggested.push(name);
                 self.waiting_ids.push(id);
+                self.clusters.push(InCluster::new(name, Answer::Unchanged { id: id.hex() }));
             }
-            Draft::Needless(_) => self.changed.push(name),
+            Draft::Approve(_) | Draft::Needless(_) => {
+                self.changed.push(name);
+                self.clusters.push(InCluster::new(name, Answer::AlreadyDone));
+            }
         }
         Vec::new()
     }
@@ -224,9 +266,12 @@ impl<'a> EarlierWork<'a> {
             Next::Wait { id, .. } => {
                 self.waiting_for_files.push(name);
                 self.waiting_ids.push(id);
+                self.clusters.push(InCluster::new(name, Answer::Unchanged { id: id.hex() }));
             }
-            Next::Nothing { .. } if written == 0 => self.with_all_files.push(name),
-            Next::Nothing { .. } => {}
+            Next::Nothing { .. } => {
+                self.with_all_files.extend((written == 0).then_some(name));
+                self.clusters.push(InCluster::new(name, Answer::AlreadyDone));
+            }
         }
         Vec::new()
     }
@@ -335,7 +380,8 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
         count(invited.len(), "invitation")
     ))?;
     if no_wait || !crate::passphrase::can_prompt() {
-        return Ok(outcome.code());
+        outcome.clusters.extend(invited.iter().map(|(name, _)| InCluster::new(name, Answer::Invited)));
+        return Ok(outcome.finish());
     }
     eprintln!("Waiting for the joining operator. If you press Ctrl-C, the invitations stay valid.");
     let joined = invited
@@ -375,15 +421,13 @@ pub(super) fn approve(
         Command::Approve(approve) => changes::waiting(&approve.approver, &mut is_meant),
         _ => bail!("expected an `approve` command"),
     });
-    let mut outcome = decide(waiting, outcome, (yes, number))?;
-    if !unknown.is_empty() {
-        outcome.has_failed = true;
-        eprintln!(
-            "error: {} not found in any of these clusters. If the suggestion is new, try again in a moment",
-            unknown.join(", ")
-        );
-    }
-    Ok(outcome.code())
+    let code = decide(waiting, outcome, (yes, number))?.finish();
+    ensure!(
+        unknown.is_empty(),
+        "{} not found in any of these clusters. If the suggestion is new, try again in a moment",
+        unknown.join(", ")
+    );
+    Ok(code)
 }
 
 fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolved>> {
@@ -403,24 +447,6 @@ fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolve
         .into_iter()
         .map(|member| (member.name.clone(), resolve(&member.name, &member.directory)))
         .collect())
-}
-
-#[derive(Default)]
-struct Outcome {
-    /// The IDs of the cluster changes that this operator has approved.
-    done: Vec<Id>,
-    has_failed: bool,
-}
-
-impl Outcome {
-    fn fail(&mut self, name: &str, error: &anyhow::Error) {
-        self.has_failed = true;
-        eprintln!("error: skipping {}: {}", terminal::one_line(name), crate::errors::in_full(error));
-    }
-
-    fn code(&self) -> ExitCode {
-        if self.has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
-    }
 }
 
 /// A proposed change to one of the clusters in which this operator has a node. It has been checked against that node's state, and is ready
@@ -510,7 +536,7 @@ fn decide(
     }
     for (name, proposal) in proposals {
         match proposal.commit() {
-            Ok(id) => outcome.done.push(id),
+            Ok(id) => outcome.note_approval(name, id),
             Err(error) => outcome.fail(name, &error),
         }
     }

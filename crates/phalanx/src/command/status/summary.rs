@@ -245,6 +245,7 @@ fn restart(status: &NodeStatus) -> Option<String> {
 
     let quiet = slots_text(next.quiet_slots, status);
     Some(match (restart, next.quiet_slots) {
+        _ if next.is_idle => "safe: no validator has duties".to_owned(),
         (Restart::Stops, _) => "do not restart: the cluster would stop".to_owned(),
         (Restart::AlwaysStops, 0) => "stops the cluster, and may miss a duty right now".to_owned(),
         (Restart::AlwaysStops, _) => format!("stops the cluster, but no duty is due for {quiet}"),

@@ -158,6 +158,7 @@ fn chain_through(client: Client, spec: Arc<Spec>) -> ChainClient {
         optional_requests: OptionalRequests::Recent,
         turn: pace::Turn { me: qbft::PeerIndex(0), nodes: 1 },
         complete_exits: ExitStore::complete(&store::DataDirectory::at("/dev/null".as_ref())),
+        recordings: store::DataDirectory::at("/dev/null".as_ref()).path(store::names::RECORD),
         ledger: crate::testing::in_memory(&KEYS).handle(),
     })
 }

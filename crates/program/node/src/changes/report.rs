@@ -6,8 +6,9 @@ use std::sync::Arc;
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::status::{Change, ChangeKind, ChangeStage};
 use qbft::PeerIndex;
-use reconfiguration::{Content, Entry, Id, State, SuggestionPool};
+use reconfiguration::{Content, Entry, Id, Kind, State, SuggestionPool};
 use store::clock::unix_now;
+use store::past_changes::{self, ChangeRecord};
 
 use super::context::Context;
 use super::details::Details;
@@ -21,11 +22,13 @@ pub(super) struct Report {
     logged: Option<BTreeMap<Id, String>>,
     problem: Option<String>,
     details: Details,
+    /// The changes as they were last written to the list of past changes.
+    recorded: Vec<ChangeRecord>,
 }
 
 impl Report {
     pub(super) fn new(context: Arc<Context>) -> Report {
-        Report { context, logged: None, problem: None, details: Details::default() }
+        Report { context, logged: None, problem: None, details: Details::default(), recorded: Vec::new() }
     }
 
     /// Logs an error that keeps the node from processing the cluster changes that operators have suggested, such as an exit or a new fee
@@ -46,9 +49,10 @@ impl Report {
         let mut states = BTreeMap::new();
         for entry in pool.entries() {
             let mut view = self.view(pool, entry, progress.as_deref(), now);
-            if !view.is_closed {
-                view.details = self.details.of(&self.context, pool, entry, now);
-            }
+            view.details = match view.is_closed {
+                true => past_changes::first_values(entry.content()),
+                false => self.details.of(&self.context, pool, entry, now),
+            };
             let state = entry.state_text(now);
             let should_log = match &self.logged {
                 // On the first call, do not log suggestions that are already closed.
@@ -72,6 +76,23 @@ impl Report {
         drop_oldest_closed(&mut views);
         self.context.status.update(|state| state.changes = views);
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
+        self.record(pool, now);
+    }
+
+    fn record(&mut self, pool: &SuggestionPool, now: u64) {
+        let lock_hash = pool.lock().lock_hash;
+        let present =
+            Vec::from_iter(pool.entries().into_iter().map(|entry| ChangeRecord::of(entry, lock_hash, now)));
+        if present == self.recorded {
+            return;
+        }
+
+        match past_changes::update(&self.context.config.data, &present, lock_hash) {
+            Ok(()) => self.recorded = present,
+            Err(error) => {
+                tracing::debug!(topic = "change", %error, "Failed to save the list of past changes")
+            }
+        }
     }
 
     fn view(&self, pool: &SuggestionPool, entry: &Entry, progress: Option<&str>, now: u64) -> Change {
@@ -103,7 +124,9 @@ impl Report {
             is_closed: progress.is_none() && !matches!(state, State::Open | State::Agreed),
             waits_for_me: pool.waits_for_me(entry, now),
             approved: names(entry.approved()),
+            declined: names(entry.said(Kind::Decline)),
             missing: names(entry.missing()),
+            created_s: entry.suggestion.created,
             expires_s: entry.suggestion.expires,
         }
     }

@@ -21,10 +21,9 @@ pub(super) async fn rebuild(
             let unix_time = |ns: i64| config.spec.genesis.genesis_time.saturating_add_signed(ns / 1_000_000_000);
             let summary = Reader::open(&path, unix_time(config.clock.now().0))?.summary()?;
 
-            let recordings = path.with_file_name(store::names::RECORD);
             for slot in &summary.last_day.missed_blocks {
                 let time = unix_time(config.spec.slot_start_ns(eth::Slot(*slot)));
-                if let Err(error) = recording::retention::keep_missed_block(&recordings, time) {
+                if let Err(error) = recording::retention::keep_missed_block(&config.recordings, time) {
                     tracing::debug!(topic = "record", slot, %error, "Failed to keep the duty trace of a missed block");
                 }
             }

@@ -110,6 +110,7 @@ impl Parts<'_> {
             preferences,
             builder_requests: BuilderRequestStore::load(&config.data),
             complete_exits: ExitStore::complete(&config.data),
+            recordings: config.data.path(store::names::RECORD),
             optional_requests: config.optional_requests,
             turn: Turn { me: membership.me, nodes: self.host.nodes() },
             ledger: self.ledger.clone(),

@@ -117,6 +117,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     ),
     (names::ALERTS, "its writer is private to `telemetry`, and a lost change only repeats an alert"),
     (names::ATTEMPTS, "no duty depends on it, and a node runs with a damaged one"),
+    (names::PAST_CHANGES, "no duty depends on it, and the node replaces a damaged one"),
     (names::EARNINGS, "no duty depends on it, and its writer needs a chain with rewards"),
     (names::RECORD, "a node never reads it, and a recording may lack its end"),
 ];

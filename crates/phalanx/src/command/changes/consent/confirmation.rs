@@ -11,7 +11,11 @@ use crate::terminal;
 /// Prints the text that the operator needs for a decision. If `will_prompt` is set and stdout is redirected, also shows the text on the
 /// terminal.
 pub(in crate::command) fn print_for_decision(text: &str, will_prompt: bool) -> anyhow::Result<()> {
-    if will_prompt && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
+    if will_prompt
+        && std::io::stdin().is_terminal()
+        && !std::io::stdout().is_terminal()
+        && !crate::json::is_wanted()
+    {
         eprintln!("{text}");
     }
     terminal::say(text)
@@ -23,10 +27,10 @@ pub(in crate::command) fn print_for_decision(text: &str, will_prompt: bool) -> a
 /// hash begins with the same few digits. The operator should get a longer ID from the author of the real suggestion.
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
-        eprintln!(
-            "warning: an attacker with access to this node could forge a suggestion with the same short ID. With --yes, use the \
+        terminal::warning(&format!(
+            "an attacker with access to this node could forge a suggestion with the same short ID. With --yes, use the \
              {SAFE_DIGITS}-digit ID shown on the author's screen"
-        );
+        ));
     }
 }
 

@@ -74,6 +74,7 @@ impl CheckedSuggestion<'_> {
         lines.extend(self.checked.notes.clone());
         let pool = self.pending_changes.pool();
         warnings.extend(setup::suggestion::warnings::conflicts(pool, &self.entry, store::clock::unix_now()));
+        warnings.iter().for_each(|warning| crate::json::add_warning(warning));
         lines.extend(warnings.iter().map(|warning| format!("warning: {}", nicknames.apply(warning))));
         consequences.extend(lines.into_iter().map(Consequence::of_cluster));
         Ok(Summary { kind: kind(content), consequences })

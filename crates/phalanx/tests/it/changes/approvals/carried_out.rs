@@ -10,7 +10,7 @@ use crate::run_ends::free_address;
 const OPERATORS: [usize; 3] = [0, 1, 2];
 
 /// The beginnings of the names that a running node writes whether or not anything is approved.
-const WRITTEN_ANYWAY: [&str; 9] = [
+const WRITTEN_ANYWAY: [&str; 10] = [
     names::LAST_START,
     names::VERSION,
     names::LEDGER,
@@ -19,6 +19,7 @@ const WRITTEN_ANYWAY: [&str; 9] = [
     names::PEER_WATERMARKS_DRAFT,
     names::LEARNED_ADDRESSES,
     names::EARNINGS,
+    names::PAST_CHANGES,
     "record/",
 ];
 

@@ -400,6 +400,8 @@ fn a_change_and_a_backup_are_reported_when_they_wait_and_not_when_the_operator_h
         kind: Default::default(),
         stage: Default::default(),
         restarts_nodes: false,
+        declined: Vec::new(),
+        created_s: 0,
         id: "a".to_owned(),
         title: "exit\n@here".to_owned(),
         author: "operator 1".to_owned(),
