@@ -30,7 +30,11 @@ def cpu_seconds(old: OldCluster, act: Callable[[], object], repeats: int = 1, wi
     return f"{(used() - before) / repeats:.3f} s"
 
 
-def measure(old: OldCluster, work: Path) -> dict[str, object]:
+def show(name: str, figure: object) -> None:
+    print(f"  {name:18}{figure}", flush=True)
+
+
+def measure(old: OldCluster, work: Path) -> None:
     password, backup = work / "password", work / "backup"
     password.write_text("a passphrase only for this measurement")
 
@@ -39,30 +43,25 @@ def measure(old: OldCluster, work: Path) -> dict[str, object]:
         if result.get("earnings") != "whole":
             raise ChildProcessError(f"the backup lacks the earnings: {result}")
 
-    return {
-        "status": cpu_seconds(old, lambda: old.run("status"), REPEATS, with_node=True),
-        "/metrics": cpu_seconds(old, lambda: old.get("metrics"), REPEATS, with_node=True),
-        "series": sum(not line.startswith(b"#") for line in old.get("metrics").splitlines()),
-        "report, 30 days": cpu_seconds(old, lambda: old.run("report")),
-        "report, all days": cpu_seconds(old, lambda: old.run("report", "--from=1970-01-01")),
-        "backup": cpu_seconds(old, back_up),
-        "history file": f"{old.history.stat().st_size / 1e6:.1f} MB",
-        "backup file": f"{backup.stat().st_size / 1e6:.1f} MB",
-    }
+    show("status", cpu_seconds(old, lambda: old.run("status"), REPEATS, with_node=True))
+    show("/metrics", cpu_seconds(old, lambda: old.get("metrics"), REPEATS, with_node=True))
+    show("series", sum(not line.startswith(b"#") for line in old.get("metrics").splitlines()))
+    show("history file", f"{old.history.stat().st_size / 1e6:.1f} MB")
+    show("report, 30 days", cpu_seconds(old, lambda: old.run("report")))
+    show("report, all days", cpu_seconds(old, lambda: old.run("report", "--from=1970-01-01")))
+    show("backup", cpu_seconds(old, back_up))
+    show("backup file", f"{backup.stat().st_size / 1e6:.1f} MB")
 
 
 async def run(program: Path, validators: int, years: int) -> None:
+    print(f"{validators} validators, {years} years", flush=True)
     with tempfile.TemporaryDirectory() as work:
         old = OldCluster(program, validators, round(365.25 * years), Path(work))
         try:
             await old.start(nodes=1, add_more=lambda _: None)
-            figures = await asyncio.to_thread(measure, old, Path(work))
+            await asyncio.to_thread(measure, old, Path(work))
         finally:
             old.cluster.stop()
-
-    print(f"{validators} validators, {years} years")
-    for name, figure in figures.items():
-        print(f"  {name:18}{figure}", flush=True)
 
 
 def main() -> None:
