@@ -57,7 +57,6 @@ fn worlds_detect_each_missing_rule() {
         (Flaw::ForgetsHandover, Invariant::OneSigner, 0),
     ] {
         let seed = (first..first + 1_000).find(|seed| run(*seed, Some(flaw)).broken == Some(invariant));
-        println!("{flaw:?}: {seed:?}");
         assert_eq!(seed.map(|seed| run(seed, None).broken), Some(None), "{flaw:?}");
     }
 }
