@@ -69,7 +69,6 @@ start_prysm() { # SITE
     --min-sync-peers 1 --minimum-peers-per-subnet 1 --subscribe-all-subnets --supernode --suggested-fee-recipient $solo_fees
 }
 
-# These flags come from the source of Erigon 3.9.1, and have not been run.
 start_caplin() { # SITE
   start_part beacon "$1" "$CAPLIN" --chain custom --datadir caplin --custom-config "$config" --custom-genesis-state ../hub/genesis.ssz \
     --engine.api --engine.api.host http://127.0.0.1 --engine.api.jwtsecret ../hub/jwt \
