@@ -173,6 +173,9 @@ impl Node {
             open.filter(|entry| entry.has_consent())
                 .for_each(|entry| checker.uses_shares(self.me(), entry, self.now));
         }
+
+        // Calling off a ceremony releases its suggestion.
+        self.sweep();
         checker.inspect(&self.pool, self.ceremony(), self.now);
         actions
     }
