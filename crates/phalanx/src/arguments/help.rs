@@ -57,6 +57,8 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("fleet report", "from to clusters fleet-dir json", "--from 2026-11-01 --to 2026-11-30"),
     ("fleet suggest fee-recipient", "gas-limit from-csv clusters yes fleet-dir", "0x…"),
     ("fleet suggest builders", "none clusters yes fleet-dir", "https://a.example https://b.example"),
+    ("fleet suggest validators", "withdrawal-address fee-recipient-address clusters yes fleet-dir", "2"),
+    ("fleet suggest exit", "validators all clusters yes fleet-dir", "--all --clusters pool-7"),
     ("fleet suggest remove-validators", "validators withdrawn clusters yes fleet-dir", "--withdrawn"),
     ("fleet suggest new-shares", "clusters yes fleet-dir", "--clusters pool-7,pool-8"),
     ("fleet suggest remove-operator", "clusters yes fleet-dir", "anna"),

@@ -169,6 +169,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
         "program/telemetry/src/metrics/beacon_nodes.rs",
         "program/telemetry/src/metrics/blocks.rs",
         "program/telemetry/src/metrics/consensus.rs",
+        "program/telemetry/src/metrics/status.rs",
         "program/telemetry/src/usage.rs",
         "program/telemetry/src/metrics/tracker.rs",
         "program/telemetry/src/metrics/rollback.rs",

@@ -128,6 +128,8 @@ pub(crate) struct ChainState {
     /// Whether the node was restored from a backup whose key shares the cluster might have replaced since. If so, an epoch without
     /// attestations is not enough to pass the doppelganger check: the nodes that hold the replacement shares may just be offline.
     pub(crate) doubts_shares: AtomicBool,
+    /// Set after a restore of keys that only a ceremony has made. A validator that is not active yet then counts as quiet.
+    pub(crate) trusts_inactive: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
     /// The latest head block for which each beacon node has announced whether it has the execution payload (Gloas). The `bool` is true if

@@ -31,7 +31,7 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 use declaration::Declaration;
 
 pub use markers::{
-    awaits_doppelganger_check, barred_validators, begin_doppelganger_check,
+    are_keys_split, awaits_doppelganger_check, barred_validators, begin_doppelganger_check,
     begin_doppelganger_check_at_import, declare_after_charon, is_checking_any, needs_doppelganger_check,
     remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx, unchecked_validators,
     write_unchecked_validators,

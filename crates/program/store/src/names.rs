@@ -120,7 +120,7 @@ table! {
         place: Ledger, shape: File, writer: Both, backup: Copied, switch: Stays, access: Delete;
     /// Exists while the doppelganger check runs, and lists the validators that have not passed it. An empty file stands for all.
     pub KEYS_WATCHED = "keys-watched":
-        place: Ledger, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Write;
+        place: Ledger, shape: File, writer: Both, backup: Copied, switch: Replaced, access: Write;
     /// Marks that the node was restored from a backup. The file is deleted once the node has passed both the doppelganger check and the
     /// rollback check, which asks peers for signatures that are missing from the slashing protection database.
     pub(crate) RESTORED = "restored":

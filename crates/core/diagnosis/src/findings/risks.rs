@@ -35,9 +35,9 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
     match risk {
         Risk::OtherClient => with(
             "Another validator client is attesting with the full validator keys",
-            "This node will not sign for those validators until that client stops, because that would get them slashed.",
-            "Stop that client permanently, and delete the keys from it. If the validators were handed over, run `phalanx suggest \
-             remove-validators` instead.",
+            "This node will not sign for those validators, because that would get them slashed.",
+            "If the validators were handed over, run `phalanx suggest remove-validators`. Otherwise stop that client permanently, and \
+             delete the keys from it.",
         ),
         Risk::SecondSigner => {
             let finding = with(

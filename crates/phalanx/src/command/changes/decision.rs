@@ -168,6 +168,7 @@ fn say_no(
     let decline = pending_changes.stored.pool.decline(id, unix_now()).with_context(cannot)?;
     pending_changes.stored.store(&decline)?;
     pending_changes.stored.drop_held_signatures(id);
+    store::keys_to_import::remove_if_unused(&arguments.node.data(), unix_now());
     drop(claim);
     outcome.report(pending_changes, id);
     let after = pending_changes.pool().entry(id).context("the suggestion no longer exists")?;

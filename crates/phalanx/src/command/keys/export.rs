@@ -109,6 +109,14 @@ fn last_signed(
     present: &cluster::Lock,
     now: Epoch,
 ) -> anyhow::Result<Epoch> {
+    ensure!(
+        !data.node_state().is_restored(),
+        Explanation::new(
+            "this node was restored from a backup, and does not know yet whether its cluster lock is current"
+        )
+        .help("Start the node, and run this command again once `phalanx status` shows that it is signing")
+    );
+
     let in_lock =
         present.validators.iter().map(|one| one.group_key).find(|key| removal.validators.contains(key));
     let has_imported_since = present.definition.imports() > removal.lock.definition.imports();

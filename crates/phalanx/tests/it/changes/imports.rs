@@ -77,6 +77,9 @@ fn only_the_dealer_stores_the_keys_and_each_approver_checks_its_own_chain() {
     assert_has(&scene.typed(1, &approve(active), "import"), &[&address, "operator 0 KNOWS THE FULL KEYS"]);
     assert_eq!(scene.listed(1)[0]["approved"], json!([0, 1]));
     assert_eq!([0, 1].map(|node| importing.has_stored_keys(node)), [true, false]);
+
+    scene.at(0, "retract --yes").well();
+    assert!(!importing.has_stored_keys(0));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! A validator with an existing key joins a running cluster.
 
+use std::collections::BTreeSet;
+
 use store::names;
 
 use super::{Cluster, keystores};
@@ -44,12 +46,13 @@ fn an_imported_validator_attests_after_its_check_also_with_a_node_from_an_earlie
     assert!(cluster.directory(0).join(names::KEYS_WATCHED).exists());
 
     cluster.status_with(3, "is stored on 3 of 3 peers");
-    let shares = keystores(&cluster.directory(3));
+    let shares_of_fourth = || BTreeSet::from_iter(keystores(&cluster.directory(3)));
+    let shares = shares_of_fourth();
     drop(nodes.pop());
     cluster.lose_disk_and_restore(3);
     nodes.push(cluster.start(3));
     nodes[3].wait_for("signing resumes");
-    assert_eq!((cluster.lock(3), keystores(&cluster.directory(3))), (cluster.lock(0), shares));
+    assert_eq!((cluster.lock(3), shares_of_fourth()), (cluster.lock(0), shares));
     wait_until(|| (0..4).all(|node| !cluster.directory(node).join(names::KEYS_WATCHED).exists()));
 
     // The restored node is needed for the threshold.

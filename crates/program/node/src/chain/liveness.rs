@@ -20,8 +20,8 @@ impl ChainClient {
     /// On a node restored from a backup, a quiet epoch proves too little. The cluster may have replaced its key shares since the backup,
     /// and the nodes with the new shares may just be offline. If old and new shares both sign, the validator can get slashed.
     ///
-    /// So a restored node reports the result as unknown, and the check keeps waiting. The node does so until all
-    /// peers or the operator confirm that the restored shares are current.
+    /// So a restored node reports the result as unknown, and the check keeps waiting, until all peers or the operator confirm that the
+    /// restored shares are current.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut liveness = self.query_liveness(epoch).await;
         let is_restored = self.config.status.read(|state| state.is_restored);
@@ -43,7 +43,8 @@ impl ChainClient {
 
         let active_keys: BTreeSet<&GroupKey> = active.values().collect();
         let inactive = self.config.fee_recipients.keys().filter(|key| !active_keys.contains(key));
-        let inactive = inactive.copied().collect();
+        let inactive =
+            inactive.filter(|_| !self.state.trusts_inactive.load(Ordering::SeqCst)).copied().collect();
 
         // The block search decides whether the epoch was quiet, so the check does not wait for a slow liveness API.
         let timeout = Duration::from_millis(self.config.spec.slot_duration_ms);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use diagnosis::Readiness;
 use diagnosis::explanation::rollback_check;
 use diagnosis::gloas::GapKinds;
+use diagnosis::risk::Risk;
 use duty::Input;
 use store::clock::WARN_DRIFT_NS;
 use store::ticks::Rest;
@@ -87,6 +88,11 @@ impl Runtime {
         self.parts.host.set_gloas_gaps(GapKinds::of(&gloas_gaps).0);
         let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
         self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
+
+        // A bar outlasts the other client's attestations.
+        if !self.parts.engine.barred().is_empty() {
+            self.parts.status.note_risk(Risk::OtherClient, true);
+        }
 
         let is_unable = self.cannot_use_shares();
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);

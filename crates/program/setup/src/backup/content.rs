@@ -188,8 +188,9 @@ mod tests {
 
         let released = ".phalanx.next after-charon brake-acknowledged.json brake.json builder_registrations_overrides.json \
                         builders.json chain.json charon-enr-private-key cluster-lock.json complete-exits exit-record.json exits \
-                        former-fee-recipients.json keys-split last-start.toml lock-ends.json named-files peer-addresses.json \
-                        phalanx.toml recovery recovery-keys.json removed-validators shares-begin signing-history.json validator_keys";
+                        former-fee-recipients.json keys-split keys-watched last-start.toml lock-ends.json named-files \
+                        peer-addresses.json phalanx.toml recovery recovery-keys.json removed-validators shares-begin signing-history.json \
+                        validator_keys";
         assert_eq!((FORMAT, names.join(" ").as_str()), (7, released));
     }
 

@@ -26,12 +26,19 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The size limit for the list of unchecked validators. It is enough for more than 100,000.
 const MAX_LIST_BYTES: usize = 16 << 20;
 
-/// The content of `keys-watched`, unless the check covers all validators.
+/// The content of `keys-watched`. The file is empty if the check covers all validators and none is barred.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Watched {
     Unchecked(BTreeSet<GroupKey>),
-    WithBarred { unchecked: BTreeSet<GroupKey>, barred: BTreeSet<GroupKey> },
+    WithBarred { unchecked: Option<BTreeSet<GroupKey>>, barred: BTreeSet<GroupKey> },
+}
+
+impl Watched {
+    fn write(&self, data: &DataDirectory) -> Result<(), Error> {
+        let json = serde_json::to_vec(self).expect("keys always make JSON");
+        directory::replace_file(&data.path(names::KEYS_WATCHED), &json, 0o644)
+    }
 }
 
 /// Returns whether the node must run the doppelganger check at this start. If so, makes sure that a marker file records the check, so that
@@ -127,13 +134,19 @@ fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result
     Ok(false)
 }
 
-fn are_keys_split(data: &DataDirectory) -> bool {
+/// Whether the key shares were split from existing validator keys.
+pub fn are_keys_split(data: &DataDirectory) -> bool {
     crate::prohibitions::is_set(&data.path(names::KEYS_SPLIT))
 }
 
-/// Requests the doppelganger check, by writing its marker file. The marker is deleted when the check is over.
+/// Requests the doppelganger check for all validators, and keeps those barred that are. The marker is deleted when the check is over.
 pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
-    directory::replace_file(&data.path(names::KEYS_WATCHED), b"", 0o644)
+    let barred = barred_validators(data);
+    if barred.is_empty() {
+        directory::replace_file(&data.path(names::KEYS_WATCHED), b"", 0o644)
+    } else {
+        Watched::WithBarred { unchecked: None, barred }.write(data)
+    }
 }
 
 /// Returns the validators that a running doppelganger check still covers. `None` stands for all, and is also the result for a marker that
@@ -141,8 +154,10 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
 ///
 /// A restored node checks all validators, because peers that sign for one may be refusing another.
 pub fn unchecked_validators(data: &DataDirectory) -> Option<BTreeSet<GroupKey>> {
-    let (Watched::Unchecked(unchecked) | Watched::WithBarred { unchecked, .. }) = read_watched(data)?;
-    Some(unchecked)
+    match read_watched(data)? {
+        Watched::Unchecked(unchecked) => Some(unchecked),
+        Watched::WithBarred { unchecked, .. } => unchecked,
+    }
 }
 
 /// Whether an unfinished check holds back a restored node, or any of these validators.
@@ -196,11 +211,9 @@ pub fn write_unchecked_validators(
     let watched = if barred.is_empty() {
         Watched::Unchecked(validators.clone())
     } else {
-        Watched::WithBarred { unchecked: validators.clone(), barred: barred.clone() }
+        Watched::WithBarred { unchecked: Some(validators.clone()), barred: barred.clone() }
     };
-
-    let json = serde_json::to_vec(&watched).expect("keys always make JSON");
-    directory::replace_file(&data.path(names::KEYS_WATCHED), &json, 0o644)
+    watched.write(data)
 }
 
 /// Ends the doppelganger check by deleting the marker file that makes a restarted node resume it. Does nothing if there is no marker.
@@ -362,6 +375,19 @@ mod tests {
 
         update_unchecked(&data, &[].into(), &[KEY].into()).expect("written");
         assert_eq!(stored(), format!(r#"["{other}"]"#));
+    }
+
+    #[test]
+    fn a_restore_checks_all_validators_again_and_keeps_a_bar() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        write_unchecked_validators(&data, &[KEY].into(), &[KEY].into()).expect("written");
+
+        crate::backups::mark_restored(&data).expect("written");
+
+        let stored = fs::read_to_string(data.path(names::KEYS_WATCHED)).expect("read");
+        assert_eq!(stored, format!(r#"{{"unchecked":null,"barred":["{KEY}"]}}"#));
+        assert_eq!((unchecked_validators(&data), barred_validators(&data)), (None, [KEY].into()));
     }
 
     #[test]
