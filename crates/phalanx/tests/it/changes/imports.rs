@@ -78,7 +78,8 @@ fn only_the_dealer_stores_the_keys_and_each_approver_checks_its_own_chain() {
     assert_eq!(scene.listed(1)[0]["approved"], json!([0, 1]));
     assert_eq!([0, 1].map(|node| importing.has_stored_keys(node)), [true, false]);
 
-    scene.at(0, "retract --yes").well();
+    let id = scene.listed(0)[0]["id"].take();
+    scene.at(0, &format!("retract {} --yes", id.as_str().expect("an ID"))).well();
     assert!(!importing.has_stored_keys(0));
 }
 

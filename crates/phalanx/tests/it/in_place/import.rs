@@ -51,6 +51,9 @@ fn an_imported_validator_attests_after_its_check_also_with_a_node_from_an_earlie
     drop(nodes.pop());
     cluster.lose_disk_and_restore(3);
     nodes.push(cluster.start(3));
+    // The peers' signatures fit the old lock too, so the node may finish its wait once before it switches.
+    nodes[3].wait_for("recovered the current key shares");
+    assert!(nodes[3].wait_for("Node started").contains("validators=3"), "{}", nodes[3].output());
     nodes[3].wait_for("signing resumes");
     assert_eq!((cluster.lock(3), shares_of_fourth()), (cluster.lock(0), shares));
     wait_until(|| (0..4).all(|node| !cluster.directory(node).join(names::KEYS_WATCHED).exists()));

@@ -41,6 +41,8 @@ fn a_removed_validator_stays_removed_after_a_restore_and_its_slashing_stops_nobo
 
     cluster.lose_disk_and_restore(3);
     nodes.push(cluster.start(3));
+    nodes[3].wait_for("recovered the current key shares");
+    nodes[3].wait_for("Node started");
     nodes[3].wait_for("signing resumes");
     assert_eq!(cluster.lock(3), cluster.lock(0));
     assert_eq!(keystores(&cluster.directory(3)), shares[1..]);
