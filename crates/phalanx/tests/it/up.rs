@@ -259,16 +259,18 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     check.args(["check", "--json", "--beacon-node", &machines.beacon_node, &machines.monitoring(1)]);
     let said = finish(check.arg("--data-dir").arg(machines.data(1))).stdout;
     let findings: Vec<serde_json::Value> = serde_json::from_str(&said).expect("JSON");
-    let is_good = |subject: &str, text: &str| {
+    let is_good = |subject: &str| {
         findings.iter().any(|finding| {
-            let [found_subject, verdict, found_text] =
-                ["subject", "verdict", "text"].map(|key| finding[key].as_str().unwrap_or_default());
-            found_subject.starts_with(subject) && verdict == "good" && found_text.contains(text)
+            finding["subject"].as_str().is_some_and(|found| found.starts_with(subject))
+                && finding["verdict"] == "good"
         })
     };
-    for (subject, text) in [("keystores", ""), ("slashing ledger", ""), ("port", ""), ("operator", "ping")] {
-        assert!(is_good(subject, text), "{subject}: {said}");
+    for subject in ["keystores", "slashing ledger", "port"] {
+        assert!(is_good(subject), "{subject}: {said}");
     }
+
+    // How a ping is graded depends on the machine's load.
+    assert_eq!(said.matches("connected, ping").count(), 3, "{said}");
     terminals.into_iter().for_each(Terminal::stop);
 }
 
