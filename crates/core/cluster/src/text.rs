@@ -11,8 +11,10 @@
 
 use std::borrow::Cow;
 
+use encoding_rs::UTF_8;
 use error_help::{Explain, Explanation};
 use serde::de::DeserializeOwned;
+use zeroize::Zeroizing;
 
 /// The maximum number of characters of untrusted text that a message quotes.
 const SHOWN: usize = 200;
@@ -69,11 +71,22 @@ pub enum NotJson {
 /// # Errors
 /// The bytes are of another encoding, or damaged.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    match bytes {
-        [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes).map(Cow::Owned),
-        [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes).map(Cow::Owned),
-        _ => utf8(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)).map(Cow::Borrowed),
+    let (text, encoding, has_errors) = UTF_8.decode(bytes);
+    if !has_errors {
+        return Ok(text);
     }
+
+    let text = Zeroizing::new(text.into_owned());
+    if encoding != UTF_8 {
+        return Err(NotText::Utf16);
+    }
+    let line = text.lines().take_while(|line| !line.contains(char::REPLACEMENT_CHARACTER)).count() + 1;
+    Err(NotText::Encoding { line })
+}
+
+/// Like [`decode`], for ASCII content such as an invitation, beside which a greeting may have any encoding.
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(bytes).0
 }
 
 /// Converts a file's bytes to text with [`decode`], and parses that text as JSON.
@@ -103,24 +116,6 @@ pub fn shown(text: &str) -> String {
         }
     }
     line
-}
-
-fn utf8(bytes: &[u8]) -> Result<&str, NotText> {
-    std::str::from_utf8(bytes).map_err(|problem| {
-        let before = &bytes[..problem.valid_up_to()];
-        NotText::Encoding { line: 1 + before.iter().filter(|byte| **byte == b'\n').count() }
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    // A unit makes at most three bytes, so the text never reallocates. A reallocation would leave a copy of a secret in
-    // memory.
-    let mut text = String::with_capacity(3 * pairs.len());
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.map_err(|_| NotText::Utf16)?);
-    }
-    if rest.is_empty() { Ok(text) } else { Err(NotText::Utf16) }
 }
 
 /// Strips the quoted file content from a serde error such as `invalid type: string "…", expected u64 at line 1 column 9`.
@@ -164,6 +159,12 @@ mod tests {
         assert_eq!(decode(b"one\ntwo\nP\xe4sswort"), Err(NotText::Encoding { line: 3 }));
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Utf16), "half a unit");
         assert_eq!(decode(b"\xff\xfe\x00\xd8a\0"), Err(NotText::Utf16), "half a pair");
+    }
+
+    #[test]
+    fn a_greeting_in_a_code_page_does_not_hide_what_follows() {
+        assert_eq!(decode_lossy(b"Gr\xfc\xdfe\nphx1"), "Gr\u{fffd}\u{fffd}e\nphx1");
+        assert_eq!(decode_lossy(b"\xff\xfea\0b\0"), "ab");
     }
 
     #[test]

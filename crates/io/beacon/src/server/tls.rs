@@ -195,6 +195,5 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
     let bytes = std::fs::read(path).map_err(|cause| TlsError::Read { what, path: path.to_owned(), cause })?;
-    // Text outside the PEM blocks may have another encoding. It is ignored.
-    Ok(cluster::text::decode(&bytes).map(|text| text.into_owned().into_bytes()).unwrap_or(bytes))
+    Ok(cluster::text::decode_lossy(&bytes).into_owned().into_bytes())
 }

@@ -42,8 +42,7 @@ pub(super) fn read_invitations(path: &Path) -> anyhow::Result<BTreeMap<String, S
 
 fn read_text(path: &Path) -> anyhow::Result<String> {
     let bytes = store::cluster_files::read("invitations file", path, "Check the path", MAX_BYTES)?;
-    // Names and invitations are ASCII, so the encoding of a greeting beside them does not matter.
-    Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
+    Ok(cluster::text::decode_lossy(&bytes).into_owned())
 }
 
 /// Parses the exact format that `write_invitations` produces, and returns the invitations by cluster name. Each line has two words: the

@@ -122,8 +122,7 @@ impl Invitation {
         if bytes.len() > MAX_MESSAGE_BYTES {
             return Err(InvitationError::TooLong);
         }
-        // An invitation is ASCII, so the encoding of a greeting beside it does not matter.
-        Invitation::find(&cluster::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes)))
+        Invitation::find(&cluster::text::decode_lossy(bytes))
     }
 
     /// Searches `text` for an invitation, considering only letters and digits. The encoded length and the checksum show where the
