@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use toml::{Spanned, Value};
+use toml_writer::{ToTomlValue, TomlStringBuilder};
 
 use crate::{Error, cluster_files};
 
@@ -97,9 +98,9 @@ pub fn flag_name(key: &str) -> String {
     key.trim_start_matches("--").to_lowercase().replace('_', "-")
 }
 
-/// Quotes text as a TOML string, which is a JSON string with DEL escaped as well.
+/// Quotes text as a TOML string on one line.
 pub fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 /// Whether two paths lead to the same file or directory.
