@@ -1,9 +1,10 @@
-//! Severity labels and table layout for the output of `phalanx status` and `phalanx check`.
+//! Severity labels and table layout for the commands' screens.
 
 use std::fmt;
-use std::io::IsTerminal;
 
+use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
+use comfy_table::{CellAlignment, Table, presets};
 
 use crate::terminal::one_line;
 
@@ -34,25 +35,31 @@ impl fmt::Display for Grade {
 }
 
 fn has_colour() -> bool {
-    !cfg!(test)
-        && std::io::stdout().is_terminal()
-        && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-        && std::env::var_os("TERM").is_some_and(|name| name != "dumb")
+    !cfg!(test) && AutoStream::choice(&std::io::stdout()) != ColorChoice::Never
 }
 
 /// Formats the rows as a table, with control characters escaped. The columns whose indices are in `right` are right-aligned.
-pub(crate) fn columns<const N: usize>(rows: &[[String; N]], right: &[usize]) -> String {
-    let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(|cell| one_line(cell))).collect();
-    let widths: [usize; N] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+pub(crate) fn columns(rows: &[impl AsRef<[String]>], right: &[usize]) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.add_rows(rows.iter().map(|row| row.as_ref().iter().map(|cell| one_line(cell))));
 
-    let mut lines = Vec::new();
-    for row in &rows {
-        let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            let padding = " ".repeat(width - cell.chars().count());
-            if right.contains(&column) { format!("{padding}{cell}") } else { format!("{cell}{padding}") }
-        });
-        lines.push(cells.collect::<Vec<_>>().join("  ").trim_end().to_owned());
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+        if right.contains(&column.index) {
+            column.set_cell_alignment(CellAlignment::Right);
+        }
     }
-    lines.join("\n")
+    table.trim_fmt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_line_up_beside_wide_characters() {
+        let rows = [["安娜", "7", "a\n"], ["ben", "100", ""]].map(|row| row.map(String::from));
+        assert_eq!(columns(&rows, &[1]), "安娜    7  a\\n\nben   100");
+    }
 }

@@ -17,6 +17,7 @@ use store::clock::unix_now;
 use store::names;
 
 use crate::arguments::{self, ReportTable};
+use crate::screen::columns;
 use crate::{json, terminal};
 
 /// The maximum number of rows per list in the text report, except for the list of days. JSON and CSV include all rows.
@@ -417,20 +418,8 @@ fn table(heads: &str, left: usize, mut rows: Vec<Vec<String>>, whole_in: Option<
         None
     };
     rows.insert(0, heads.split('|').map(str::to_owned).collect());
-    let widths: Vec<usize> = (0..rows[0].len())
-        .map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0))
-        .collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).enumerate();
-        let cells =
-            cells.map(
-                |(column, (cell, width))| {
-                    if column < left { format!("{cell:width$}") } else { format!("{cell:>width$}") }
-                },
-            );
-        cells.collect::<Vec<_>>().join("  ")
-    };
-    rows.iter().map(line).chain(more).collect()
+    let right = Vec::from_iter(left..rows[0].len());
+    columns(&rows, &right).lines().map(str::to_owned).chain(more).collect()
 }
 
 fn eth(gwei: i64) -> String {

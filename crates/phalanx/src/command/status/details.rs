@@ -4,6 +4,7 @@ use cluster::words::count;
 use diagnosis::nicknames_first;
 use diagnosis::status::{BeaconNodes, Change, DutyStatus, NodeStatus, OperatorClients, Outcome, Peer};
 
+use crate::screen::columns;
 use crate::terminal;
 
 /// The duty kinds, each with its JSON name and its display name.
@@ -105,8 +106,8 @@ fn operators(peers: &[Peer]) -> Vec<String> {
 
 /// Formats each name with its text, aligning the texts in one column.
 fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String> {
-    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    names.iter().zip(texts).map(|(name, text)| format!("{name:<width$}  {text}")).collect()
+    let rows = Vec::from_iter(names.iter().cloned().zip(texts).map(<[String; 2]>::from));
+    columns(&rows, &[]).lines().map(str::to_owned).collect()
 }
 
 fn participation(peer: &Peer) -> String {
