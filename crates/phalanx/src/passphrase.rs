@@ -3,7 +3,7 @@
 //! The passphrase never appears in an argument, an environment variable or any output. If its source cannot be read twice, it is cached for
 //! the lifetime of the process, and passed through a pipe when the process restarts itself.
 
-#![allow(unsafe_code, reason = "the terminal and inherited descriptors are used through the C library")]
+#![allow(unsafe_code, reason = "for an inherited descriptor, and the terminal's process group")]
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Write};
@@ -15,6 +15,8 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use anyhow::{Context, bail, ensure};
 use custody::{KeystoreDirectory, Passphrase};
 use error_help::Explanation;
+use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
 use crate::errors::Help;
@@ -203,8 +205,8 @@ pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()>
     );
     let (reader, mut writer) = io::pipe().context(failed)?;
     writer.write_all(passphrase.expose().as_bytes()).context(failed)?;
-    // SAFETY: the descriptor is open, and this call touches no memory. Without flags it stays open in the next program.
-    check(unsafe { libc::fcntl(reader.as_raw_fd(), libc::F_SETFD, 0) }).context(failed)?;
+    // Without flags, the descriptor stays open in the next program.
+    fcntl_setfd(&reader, FdFlags::empty()).context(failed)?;
     command.env(PIPE, format!("{}:{}", std::process::id(), reader.into_raw_fd()));
     Ok(())
 }
@@ -253,7 +255,8 @@ impl Terminal {
             return None;
         }
         let file = OpenOptions::new().read(true).write(true).open("/dev/tty").ok()?;
-        // SAFETY: these calls touch no memory. A background job would be stopped when it prompts.
+        // A background job would be stopped when it prompts. In a PID namespace both groups may be 0, which rustix cannot represent.
+        // SAFETY: these calls touch no memory.
         let is_in_foreground = unsafe { libc::tcgetpgrp(file.as_raw_fd()) == libc::getpgrp() };
         if is_in_foreground { Some(Terminal(file)) } else { None }
     }
@@ -278,26 +281,19 @@ impl Terminal {
 
     fn read_unseen(&self, prompt: &str, bytes: &mut [u8]) -> io::Result<usize> {
         let mut file = &self.0;
-        let descriptor = self.0.as_raw_fd();
-        // SAFETY: the structure consists of numbers, for which zero is valid.
-        let mut usual: libc::termios = unsafe { std::mem::zeroed() };
-        // SAFETY: the call writes one such structure.
-        check(unsafe { libc::tcgetattr(descriptor, &raw mut usual) })?;
-        let mut unseen = usual;
+        let usual = tcgetattr(file)?;
+        let mut unseen = usual.clone();
+
         // Ctrl-C ends the line and not the process, which would leave the terminal without its echo.
-        unseen.c_lflag = (usual.c_lflag | libc::ICANON) & !(libc::ECHO | libc::ISIG);
-        unseen.c_cc[libc::VEOL] = CONTROL_C;
-        // SAFETY: the call reads one such structure.
-        let set = |mode: &libc::termios| check(unsafe { libc::tcsetattr(descriptor, libc::TCSANOW, mode) });
-        set(&unseen)?;
+        unseen.local_modes.insert(LocalModes::ICANON);
+        unseen.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+        unseen.special_codes[SpecialCodeIndex::VEOL] = CONTROL_C;
+
+        tcsetattr(file, OptionalActions::Now, &unseen)?;
         let length = file.write_all(prompt.as_bytes()).and_then(|()| file.read(bytes));
-        set(&usual)?;
+        tcsetattr(file, OptionalActions::Now, &usual)?;
         file.write_all(b"\n").and(length)
     }
-}
-
-fn check(result: libc::c_int) -> io::Result<()> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Signal handling. Ctrl-C and SIGTERM stop the process. SIGHUP stops a long-running command only if its terminal has closed.
 
-#![allow(unsafe_code, reason = "signals are set and sent through the C library")]
+#![allow(unsafe_code, reason = "signal dispositions are set through the C library")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,8 +85,8 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
             };
             if ends_with_terminal && (0..20).any(is_gone) {
                 tracing::warn!(topic = "signal", "Terminal closed, shutting down");
-                // SAFETY: these calls touch no memory.
-                unsafe { libc::kill(libc::getpid(), libc::SIGTERM) };
+                let _ =
+                    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::TERM);
                 return;
             }
         }

@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use error_help::Explanation;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
+use rustix::termios::{QueueSelector, tcflush, tcgetpgrp};
 
 /// How long a command waits before it prints a "Still waiting" message.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -101,14 +102,8 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
 }
 
 /// Discards input typed before a prompt, because the operator had not read the prompt yet.
-#[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
-    // SAFETY: the call touches no memory.
-    if unsafe { libc::tcflush(keyboard.as_fd().as_raw_fd(), libc::TCIFLUSH) } == 0 {
-        Ok(())
-    } else {
-        Err(io::Error::last_os_error())
-    }
+    Ok(tcflush(keyboard, QueueSelector::IFlush)?)
 }
 
 /// Returns true if a person, rather than a script, may be typing at the terminal `keyboard`. A script can supply input through a
@@ -116,12 +111,10 @@ pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
 ///
 /// A person is assumed if `keyboard` is the process's controlling terminal. A person is also assumed if stdout or stderr is a terminal,
 /// because someone could then see a prompt.
-#[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
-    // SAFETY: the call touches no memory.
-    io::stdout().is_terminal()
-        || io::stderr().is_terminal()
-        || unsafe { libc::tcgetpgrp(keyboard.as_fd().as_raw_fd()) } >= 0
+    io::stdout().is_terminal() || io::stderr().is_terminal()
+        // The error stands for a foreground group in another PID namespace.
+        || matches!(tcgetpgrp(keyboard), Ok(_) | Err(rustix::io::Errno::OPNOTSUPP))
 }
 
 /// Shows a prompt and returns the reply in lower case, or `None` at end of input.

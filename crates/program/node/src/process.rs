@@ -1,12 +1,13 @@
 //! Process-level setup through the operating system and the C library: resource limits, open files and listeners.
 
-#![allow(unsafe_code, reason = "limits and signals of the process are set through the C library")]
+#![allow(unsafe_code, reason = "signal dispositions are set through the C library")]
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
 use net::peers::ListenError;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 
 use crate::memory;
@@ -38,8 +39,7 @@ fn reset_signals() {
 
 /// Returns true if the process's effective user is root.
 pub fn is_root() -> bool {
-    // SAFETY: the call cannot fail, and touches no memory.
-    unsafe { libc::geteuid() == 0 }
+    rustix::process::geteuid().is_root()
 }
 
 /// Ignores SIGHUP. Unlike a signal handler, this survives when the program re-executes itself.
@@ -52,39 +52,24 @@ pub fn ignore_hangups() {
 /// enough, because Linux ignores it when it pipes dumps to a program.
 #[cfg(target_os = "linux")]
 fn forbid_core_dumps() -> io::Result<()> {
-    const NOT_DUMPABLE: libc::c_ulong = 0;
-    // SAFETY: this operation takes one number and touches no memory.
-    let result = unsafe { libc::prctl(libc::PR_SET_DUMPABLE, NOT_DUMPABLE) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    Ok(rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?)
 }
 
 #[cfg(not(target_os = "linux"))]
 fn forbid_core_dumps() -> io::Result<()> {
-    // SAFETY: the limit is a valid structure that outlives the call.
-    let result = unsafe { libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 }) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    Ok(setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?)
 }
 
 /// The open file limit that the process requests. Matches the service's `LimitNOFILE`.
-const WANTED: libc::rlim_t = 65_536;
-
-/// The open file limit that is assumed if the system does not report one.
-const USUAL: usize = 1_024;
+const WANTED: u64 = 65_536;
 
 /// Raises the open file limit towards `WANTED`, as far as the system allows. With a lower limit, fewer connections are accepted.
 fn raise_limit() {
-    if let Some(mut limit) = system_limit().filter(|limit| limit.rlim_cur < WANTED) {
-        limit.rlim_cur = WANTED.min(limit.rlim_max);
-        // SAFETY: the limit is a valid structure that outlives the call.
-        unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit) };
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current.is_some_and(|current| current < WANTED) {
+        let current = Some(WANTED.min(maximum.unwrap_or(WANTED)));
+        let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
     }
-}
-
-fn system_limit() -> Option<libc::rlimit> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the call writes one such structure.
-    let result = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
-    if result == 0 { Some(limit) } else { None }
 }
 
 /// The process's open file limit. It is split into quotas, so that incoming connections never use up the file descriptors needed for the
@@ -96,7 +81,9 @@ impl OpenFiles {
     /// Returns the process's open file limit, which is read once at startup.
     pub(crate) fn of_process() -> OpenFiles {
         static LIMIT: OnceLock<usize> = OnceLock::new();
-        let read = || system_limit().map_or(USUAL, |limit| limit.rlim_cur.try_into().unwrap_or(usize::MAX));
+        let read = || {
+            getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+        };
         OpenFiles(*LIMIT.get_or_init(read))
     }
 

@@ -1,30 +1,26 @@
 //! Reads input lines and signals for the rehearsal prompt, which shares its terminal with the commands that it runs.
 
-#![allow(unsafe_code, reason = "signal handlers are set through the C library")]
-
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
-static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
-static IS_ENDED: AtomicBool = AtomicBool::new(false);
+static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+static IS_ENDED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// Installs the signal handlers.
 ///
 /// Ctrl-C reaches both this process and the running child command, and must be recorded before the child's exit is noticed. Otherwise it
-/// would be mistaken for a Ctrl-C at the prompt. The async runtime reports signals too late for that, so this uses `libc::signal`.
+/// would be mistaken for a Ctrl-C at the prompt. The async runtime reports signals too late for that.
 pub(super) fn listen() -> anyhow::Result<()> {
-    extern "C" fn note(signal: libc::c_int) {
-        (if signal == libc::SIGINT { &IS_INTERRUPTED } else { &IS_ENDED }).store(true, Ordering::SeqCst);
-    }
-    for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP, libc::SIGQUIT] {
-        // SAFETY: the handler only stores to an atomic.
-        let previous = unsafe { libc::signal(signal, note as *const () as libc::sighandler_t) };
-        ensure!(previous != libc::SIG_ERR, "cannot install signal handlers: {}", io::Error::last_os_error());
+    for signal in [SIGINT, SIGTERM, SIGHUP, SIGQUIT] {
+        let flag = if signal == SIGINT { &IS_INTERRUPTED } else { &IS_ENDED };
+        signal_hook::flag::register(signal, Arc::clone(flag)).context("cannot install signal handlers")?;
     }
     Ok(())
 }

@@ -37,15 +37,12 @@ impl Drop for Process {
 /// The child may be a Phalanx node that restarts itself with `exec`. The kernel still kills the child after such a restart.
 #[cfg(target_os = "linux")]
 fn end_with_this_process(command: &mut Command) {
-    use std::io::{Error, ErrorKind};
+    use std::io::ErrorKind;
     use std::os::unix::process::{CommandExt, parent_id};
 
     let parent = std::process::id();
     let send = move || {
-        // SAFETY: this operation takes one number and touches no memory.
-        if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) } != 0 {
-            return Err(Error::last_os_error());
-        }
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
         // No signal comes for a parent that has ended before the call.
         if parent_id() == parent { Ok(()) } else { Err(ErrorKind::Interrupted.into()) }
     };

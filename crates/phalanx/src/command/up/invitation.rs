@@ -1,15 +1,14 @@
 //! Reads the invitation, the secret string with which an operator joins a cluster, from a file, the command line, standard input or the
 //! terminal.
 
-#![allow(unsafe_code, reason = "the terminal is polled through the C library")]
-
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, stdin};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use setup::joining::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 
 use crate::arguments::{Secret, Up};
@@ -144,14 +143,9 @@ fn input(mut timeout: Option<Duration>, silence: Duration) -> anyhow::Result<Vec
 ///
 /// This polls without reading. A thread blocked in a read would outlive the timeout, and consume input meant for later prompts.
 fn has_input(within: Option<Duration>) -> io::Result<bool> {
-    let mut wanted = libc::pollfd { fd: stdin().as_raw_fd(), events: libc::POLLIN, revents: 0 };
-    let milliseconds = within.and_then(|within| i32::try_from(within.as_millis()).ok()).unwrap_or(-1);
-    loop {
-        // SAFETY: the pointer is to one entry, which outlives the call.
-        match unsafe { libc::poll(&raw mut wanted, 1, milliseconds) } {
-            ..0 if io::Error::last_os_error().kind() == io::ErrorKind::Interrupted => {}
-            ..0 => return Err(io::Error::last_os_error()),
-            ready => return Ok(ready > 0),
-        }
-    }
+    let input = stdin();
+    let timeout = within.and_then(|within| Timespec::try_from(within).ok());
+    let ready =
+        rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&input, PollFlags::IN)], timeout.as_ref()))?;
+    Ok(ready > 0)
 }
