@@ -16,7 +16,7 @@ use define::define;
 
 pub use define::{DefinitionOptions, new_definition};
 pub use options::{DEFAULT_GAS_LIMIT, Endpoint, Options, Secrets};
-pub use timestamp::utc_time;
+pub use timestamp::{file_stamp, utc_date, utc_minute, utc_minute_of_day, utc_time, utc_time_of_day};
 
 /// A cryptographically secure source of randomness, which fills the whole buffer that it is given.
 pub type Randomness<'a> = &'a mut dyn FnMut(&mut [u8]);

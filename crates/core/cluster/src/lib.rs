@@ -51,7 +51,8 @@ pub use activation::ActivationMessages;
 pub use artefact::{Artefact, deposit_files};
 pub use checksum::{shown_address, typed_address};
 pub use create::{
-    DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition, utc_time,
+    DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, file_stamp, new_definition, utc_date,
+    utc_minute, utc_minute_of_day, utc_time, utc_time_of_day,
 };
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,

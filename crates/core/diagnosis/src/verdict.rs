@@ -11,7 +11,7 @@ mod signing_tests;
 #[cfg(test)]
 mod tests;
 
-use cluster::utc_time;
+use cluster::utc_time_of_day;
 use cluster::words::{count, duration};
 
 use crate::facts::{Facts, OpenedKeystores, Wait};
@@ -162,10 +162,7 @@ fn margin_text(facts: &Facts, nodes: &Nodes) -> String {
 
 fn starting_title(facts: &Facts, nodes: &Nodes) -> String {
     match own_wait(facts, nodes) {
-        Some(Wait::Ledger(Some(time))) => {
-            let time = utc_time(time);
-            format!("Starting: attesting from {}", time.split_once(' ').map_or(&*time, |(_, of_day)| of_day))
-        }
+        Some(Wait::Ledger(Some(time))) => format!("Starting: attesting from {}", utc_time_of_day(time)),
         Some(Wait::Keystores(OpenedKeystores { ready, all })) => {
             format!("Starting: {ready} of {} decrypted", count(all, "keystore"))
         }

@@ -21,12 +21,6 @@ pub(crate) fn listed(items: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// Formats a Unix time in the form `2027-01-26 14:40 UTC`.
-pub fn utc_minute(unix_seconds: u64) -> String {
-    let time = cluster::utc_time(unix_seconds);
-    format!("{} UTC", time.rsplit_once(':').map_or(&*time, |(minute, _)| minute))
-}
-
 /// Formats milliseconds in the form `4.25 s`.
 pub(crate) fn seconds(ms: i64) -> String {
     format!("{:.2} s", ms as f64 / 1_000.0)

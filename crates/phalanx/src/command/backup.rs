@@ -173,8 +173,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
 }
 
 fn usual_name(collected: &Collected) -> String {
-    let time =
-        utc_time(collected.backup.manifest.made_at).replace(" UTC", "").replace(':', "").replace(' ', "-");
+    let time = cluster::file_stamp(collected.backup.manifest.made_at);
     format!("phalanx-operator{}-{time}.tar.age", collected.operator)
 }
 

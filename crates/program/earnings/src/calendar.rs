@@ -40,7 +40,7 @@ impl Date {
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(cluster::utc_time(self.time()).split(' ').next().unwrap_or_default())
+        f.pad(&cluster::utc_date(self.time()))
     }
 }
 

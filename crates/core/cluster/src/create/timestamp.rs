@@ -1,24 +1,49 @@
 //! Formats timestamps for cluster definitions and for display.
 
 use time::UtcDateTime;
+use time::format_description::BorrowedFormatItem;
+use time::macros::format_description;
 
 /// Formats Unix seconds as `2026-11-21T07:46:00Z`.
 pub(super) fn rfc3339(unix_seconds: u64) -> String {
-    let (date, time) = date_and_time(unix_seconds);
-    format!("{date}T{time}Z")
+    formatted(unix_seconds, format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z"))
 }
 
 /// Formats Unix seconds as `2026-11-21 07:46:00 UTC`, so that operators in different time zones see the same text.
 pub fn utc_time(unix_seconds: u64) -> String {
-    let (date, time) = date_and_time(unix_seconds);
-    format!("{date} {time} UTC")
+    formatted(unix_seconds, format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC"))
 }
 
-/// Splits Unix seconds into a UTC date and an `HH:MM:SS` time of day. A time after the year 9999 is clamped to the end of that year.
-fn date_and_time(unix_seconds: u64) -> (time::Date, String) {
+/// Formats Unix seconds as `2026-11-21 07:46 UTC`.
+pub fn utc_minute(unix_seconds: u64) -> String {
+    formatted(unix_seconds, format_description!("[year]-[month]-[day] [hour]:[minute] UTC"))
+}
+
+/// Formats Unix seconds as `07:46:00 UTC`.
+pub fn utc_time_of_day(unix_seconds: u64) -> String {
+    formatted(unix_seconds, format_description!("[hour]:[minute]:[second] UTC"))
+}
+
+/// Formats Unix seconds as `07:46 UTC`.
+pub fn utc_minute_of_day(unix_seconds: u64) -> String {
+    formatted(unix_seconds, format_description!("[hour]:[minute] UTC"))
+}
+
+/// Formats Unix seconds as `2026-11-21`.
+pub fn utc_date(unix_seconds: u64) -> String {
+    formatted(unix_seconds, format_description!("[year]-[month]-[day]"))
+}
+
+/// Formats Unix seconds as `2026-11-21-074600`, for file names that sort by time.
+pub fn file_stamp(unix_seconds: u64) -> String {
+    formatted(unix_seconds, format_description!("[year]-[month]-[day]-[hour][minute][second]"))
+}
+
+/// A time after the year 9999 is clamped to the end of that year.
+fn formatted(unix_seconds: u64, format: &[BorrowedFormatItem<'_>]) -> String {
     let seconds = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
     let at = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);
-    (at.date(), format!("{:02}:{:02}:{:02}", at.hour(), at.minute(), at.second()))
+    at.format(format).expect("a date and time has every component")
 }
 
 #[cfg(test)]
@@ -38,6 +63,17 @@ mod tests {
         for (seconds, expected) in moments {
             assert_eq!(rfc3339(seconds), expected);
         }
-        assert_eq!(utc_time(1_606_824_023), "2020-12-01 12:00:23 UTC");
+        assert_eq!(
+            [utc_time, utc_minute, utc_time_of_day, utc_minute_of_day, utc_date, file_stamp]
+                .map(|format| format(1_606_824_023)),
+            [
+                "2020-12-01 12:00:23 UTC",
+                "2020-12-01 12:00 UTC",
+                "12:00:23 UTC",
+                "12:00 UTC",
+                "2020-12-01",
+                "2020-12-01-120023"
+            ]
+        );
     }
 }

@@ -1,10 +1,10 @@
 //! Formats the line that gives the Gloas fork's date and whether the node is ready for it. `phalanx status`, `phalanx check` and the
 //! dashboard always show this line.
 
+use cluster::utc_minute;
 use serde::{Deserialize, Serialize};
 
 use super::Grade;
-use crate::words::utc_minute;
 
 /// A node's readiness for the Gloas fork, ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -100,7 +100,7 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
     let line = |plant: Plant| {
         let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
         plant(&mut facts);
-        diagnose(&facts).facts.pop().expect("a line").replace(&crate::words::utc_minute(FORK_S), "DATE")
+        diagnose(&facts).facts.pop().expect("a line").replace(&cluster::utc_minute(FORK_S), "DATE")
     };
     assert_eq!(line(|_| ()), "Gloas fork: DATE, readiness checks passed");
     assert_eq!(line(|facts| facts.now = FORK_S), "Gloas fork: active since DATE, readiness checks passed");

@@ -125,7 +125,7 @@ fn write_fleet_file(fleet: &Fleet, place: &Path, passphrase: &Passphrase) -> any
     }
     let content = FleetFile { format: FORMAT, settings: read_settings(&fleet.settings_file())?, clusters };
     let sealed = backup::seal_bytes(&serde_json::to_vec(&content)?, passphrase, backup::WORK_FACTOR)?;
-    let time = utc_time(unix_now()).replace(" UTC", "").replace(':', "").replace(' ', "-");
+    let time = cluster::file_stamp(unix_now());
     let path = place.join(format!("phalanx-fleet-{time}.json.age"));
     crate::command::backup::write_new(&path, &sealed)?;
     let read_back = parse_fleet_file(&Sealed::read(&path)?.open_bytes(passphrase)?)?;

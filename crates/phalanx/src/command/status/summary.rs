@@ -6,7 +6,6 @@ use cluster::words::{count, duration, eth_cut};
 use diagnosis::banner::{Banner, Problem, Severity};
 use diagnosis::status::{ClusterState, NodeState, NodeStatus, Outcome, Peer, Restart};
 use diagnosis::validator_status::{NextStage, Stage};
-use diagnosis::words::utc_minute;
 use earnings::LastDay;
 use eth::Slot;
 use serde::Deserialize;
@@ -100,10 +99,10 @@ fn since_text(since: u64, now: u64) -> String {
 
 /// Formats a time in UTC, omitting the date if it is within the last 24 hours.
 fn time_text(time: u64, now: u64) -> String {
-    let text = utc_minute(time);
-    match text.split_once(' ') {
-        Some((_, of_day)) if now.saturating_sub(time) < 86_400 => of_day.to_owned(),
-        _ => text,
+    if now.saturating_sub(time) < 86_400 {
+        cluster::utc_minute_of_day(time)
+    } else {
+        cluster::utc_minute(time)
     }
 }
 
