@@ -62,14 +62,7 @@ pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
 
 /// Escapes control characters, so that the text prints as a single line.
 pub(crate) fn one_line(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut line, character| {
-        if character.is_control() {
-            line.extend(character.escape_debug())
-        } else {
-            line.push(character)
-        }
-        line
-    })
+    error_help::printable(text, usize::MAX)
 }
 
 /// The error returned when the operator declines a confirmation prompt.

@@ -10,10 +10,14 @@
 
 #![forbid(unsafe_code)]
 
+mod printable;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+
+pub use printable::printable;
 
 /// An error that can tell the operator what went wrong and, separately, how to fix it. The error's `Display` output should be the same as
 /// that of `self.explain()`, which puts both parts on one line.

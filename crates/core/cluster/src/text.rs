@@ -104,18 +104,7 @@ pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotJson> {
 
 /// Sanitises untrusted text for use in a message: one line of at most 200 characters, without control characters.
 pub fn shown(text: &str) -> String {
-    let mut line = String::new();
-    for (count, character) in text.chars().enumerate() {
-        match character {
-            _ if count == SHOWN => {
-                line.push('…');
-                break;
-            }
-            _ if character.is_control() => line.extend(character.escape_debug()),
-            _ => line.push(character),
-        }
-    }
-    line
+    error_help::printable(text, SHOWN)
 }
 
 /// Strips the quoted file content from a serde error such as `invalid type: string "…", expected u64 at line 1 column 9`.
@@ -177,11 +166,5 @@ mod tests {
             let fault = fault(format!("[1, \"{secret}\"]").as_bytes());
             assert!(fault.starts_with("invalid type: string, expected u8 at line 1"), "{fault}");
         }
-    }
-
-    #[test]
-    fn a_message_repeats_little_of_others_text() {
-        assert_eq!(shown("v2\u{1b}[31m\n"), "v2\\u{1b}[31m\\n");
-        assert_eq!(shown(&"é".repeat(1_000)), format!("{}…", "é".repeat(200)));
     }
 }

@@ -109,13 +109,12 @@ impl Rpc {
     pub async fn version(&self) -> Result<String, Error> {
         let version =
             self.call("web3_clientVersion", json!([])).await?.map_err(|error| self.failed(error.message))?;
-        Ok(version.chars().filter(|letter| !letter.is_control()).take(LONGEST_VERSION).collect())
+        Ok(error_help::printable(&version, LONGEST_VERSION))
     }
 
-    /// Creates an error with this execution node's redacted URL. `why` may come from the server, so it is truncated and stripped of control
-    /// characters.
+    /// Creates an error with this execution node's redacted URL. `why` may come from the server, so it is made printable.
     pub fn failed(&self, why: String) -> Error {
-        let why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
+        let why = error_help::printable(&why, 200);
         // Providers put access keys into the path.
         Error { url: self.0.origin().ascii_serialization(), why }
     }

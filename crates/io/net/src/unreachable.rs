@@ -5,6 +5,7 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
+use cluster::text::shown;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
@@ -165,7 +166,7 @@ fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
         next = source.source();
     }
     let kinds = chain.iter().filter_map(|error| error.downcast_ref::<io::Error>()).map(io::Error::kind);
-    let text = one_line(&chain.last().unwrap_or(&error).to_string());
+    let text = shown(&chain.last().unwrap_or(&error).to_string());
     // Some layers show the text of the error below them, and others only name it as their source.
     let says = |word: &str| chain.iter().any(|error| error.to_string().to_lowercase().contains(word));
     let kinds: Vec<io::ErrorKind> = kinds.collect();
@@ -183,11 +184,6 @@ fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
     } else {
         Cause::Other(text)
     }
-}
-
-/// Collapses a library's error message to one short line for the log.
-pub(crate) fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(200).collect()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::calendar::Date;
 use super::fees::Fee;
 use super::figures::{Proposal, Totals};
 use super::file::FileError;
-use super::reader::{Reader, bounds, harmless, json, number};
+use super::reader::{Reader, bounds, json, number};
 
 /// The size limit of an export. Ten years of 10,000 validators take about 300 MB.
 pub const EXPORT_BYTES: usize = 512 << 20;
@@ -146,7 +146,7 @@ impl Reader {
             slots_per_epoch: self.calendar.slots_per_epoch,
             first_epoch: (!self.due.is_empty()).then_some(self.due.start),
             operators: self.rows("SELECT node_key FROM operators ORDER BY id", [], |row| {
-                Ok(harmless(&row.get::<_, String>(0)?))
+                Ok(cluster::text::shown(&row.get::<_, String>(0)?))
             })?,
             validators: validators.iter().map(|(_, index, key)| (*index, *key)).collect(),
         })

@@ -353,7 +353,7 @@ impl Reader {
             self.rows(&format!("SELECT steps FROM block_steps {selection}"), [value], |row| json(row, 0))?;
         for steps in &mut all {
             for name in steps.signers.iter_mut().chain(&mut steps.leader) {
-                *name = harmless(name);
+                *name = cluster::text::shown(name);
             }
         }
         Ok(all)
@@ -434,8 +434,8 @@ impl Reader {
         );
         self.rows(&query, bounds(epochs), |row| {
             let fee: Fee = json(row, 0)?;
-            let leader = fee.leader.as_deref().map(harmless);
-            let builder = fee.builder.as_deref().map(harmless);
+            let leader = fee.leader.as_deref().map(cluster::text::shown);
+            let builder = fee.builder.as_deref().map(cluster::text::shown);
             Ok(Fee { leader, builder, ..fee }.without_guesses())
         })
     }
@@ -563,13 +563,7 @@ pub(super) fn json<T: DeserializeOwned>(row: &Row<'_>, column: usize) -> rusqlit
 }
 
 fn text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
-    Ok(harmless(&row.get::<_, String>(column)?))
-}
-
-/// Strips control characters from stored text and truncates it. The file may come from another operator, and must not be able to control a
-/// terminal.
-pub(super) fn harmless(text: &str) -> String {
-    text.chars().filter(|character| !character.is_control()).take(200).collect()
+    Ok(cluster::text::shown(&row.get::<_, String>(column)?))
 }
 
 /// Reads an operator's display name from column 1 of `row`. Column 2 holds the operator's current index in the cluster, or NULL if the

@@ -1,6 +1,7 @@
 //! An endpoint's HTTP client, its errors, and size limits for bodies.
 
 use bytes::Bytes;
+use error_help::printable;
 use https::{BodyError, Pool, innermost};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
@@ -72,7 +73,7 @@ pub(crate) fn message(body: &[u8]) -> String {
     }
 
     let Ok(ErrorBody { mut message, .. }) = serde_json::from_slice(body) else {
-        return shortened(&String::from_utf8_lossy(body));
+        return printable(String::from_utf8_lossy(body).trim(), MESSAGE_MAX);
     };
 
     // Nimbus gives its reason only here.
@@ -81,13 +82,7 @@ pub(crate) fn message(body: &[u8]) -> String {
     {
         message = format!("{message} ({})", stacktraces.join("; "));
     }
-    shortened(&message)
-}
-
-/// Shortens a message to one printable line of at most [`MESSAGE_MAX`] characters, for logs.
-fn shortened(message: &str) -> String {
-    let printable = message.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-    printable.take(MESSAGE_MAX).collect::<String>().trim().to_owned()
+    printable(message.trim(), MESSAGE_MAX)
 }
 
 /// Reads a whole response body of at most `limit` bytes, counted after decompression.
@@ -110,6 +105,6 @@ mod tests {
         };
         assert_eq!(with(r#"["too\nearly","twice"]"#), "Invalid (too early; twice)");
         assert_eq!(["[]", "null", "[1]"].map(with), ["Invalid"; 3]);
-        assert_eq!(with(&format!("{:?}", ["x".repeat(9_999)])).len(), MESSAGE_MAX);
+        assert_eq!(with(&format!("{:?}", ["x".repeat(9_999)])).chars().count(), MESSAGE_MAX);
     }
 }

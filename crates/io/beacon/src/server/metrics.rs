@@ -106,8 +106,7 @@ impl ServerMetrics {
     }
 
     pub(crate) fn user_agent(&self, name: &str) {
-        let printable: String = name.chars().filter(|letter| !letter.is_control()).take(64).collect();
-        let user_agent = self.user_agents.admit(&printable);
+        let user_agent = self.user_agents.admit(&error_help::printable(name, 64));
         self.user_agent.get_or_create(&UserAgent { user_agent }).set(1);
     }
 

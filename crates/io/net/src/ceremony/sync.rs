@@ -60,11 +60,6 @@ async fn read<M: Message + Default>(stream: &mut (impl AsyncRead + Unpin)) -> io
     M::decode(message.as_slice()).map_err(io::Error::other)
 }
 
-/// Strips control characters from untrusted text, and truncates it to `characters`.
-fn printable(text: &str, characters: usize) -> String {
-    text.chars().filter(|character| !character.is_control()).take(characters).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;

@@ -17,7 +17,6 @@ use super::relays::circuit;
 use crate::metrics;
 use crate::peer_name::peer_names;
 use crate::relay::RelayInfo;
-use crate::unreachable::one_line;
 
 /// How long the node with the larger peer ID waits before dialling through relays. In Charon's protocol the node with the smaller ID dials
 /// first, and simultaneous dials create two connections.
@@ -162,7 +161,7 @@ impl Driver {
         }
         if self.relays.must_warn(id, now) && !self.is_visiting() {
             let relay = relay_name(&id);
-            let cause = one_line(&error.to_string());
+            let cause = cluster::text::shown(&error.to_string());
             tracing::warn!(topic = "p2p", relay, cause, "Relay unreachable");
         }
     }

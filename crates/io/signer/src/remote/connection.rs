@@ -185,9 +185,7 @@ impl HttpResponse {
 
     /// Returns the signer's error message as one printable line.
     pub(super) fn message(&self) -> String {
-        let text = String::from_utf8_lossy(&self.body);
-        let printable = text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-        let message: String = printable.take(MESSAGE_MAX).collect();
+        let message = error_help::printable(String::from_utf8_lossy(&self.body).trim(), MESSAGE_MAX);
         if message.is_empty() { "no reason given".to_owned() } else { message }
     }
 

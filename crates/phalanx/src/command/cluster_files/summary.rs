@@ -9,6 +9,8 @@ use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorN
 use diagnosis::lido;
 use eth::Address;
 
+use crate::terminal::one_line;
+
 /// The maximum number of validators listed in the printed summary of a cluster definition or cluster lock.
 const MAX_LISTED: usize = 100;
 
@@ -51,12 +53,12 @@ fn head(kind: &str, definition: &Definition) -> Vec<String> {
     let name = if definition.name.is_empty() { "unnamed" } else { &definition.name };
     let operators = definition.operators.len();
     let mut lines = vec![
-        format!("{kind} {}: {}", definition.version, printable(name)),
+        format!("{kind} {}: {}", definition.version, one_line(name)),
         row("network", format!("{network} (fork version {})", definition.fork_version)),
-        row("created", printable(&definition.timestamp)),
+        row("created", one_line(&definition.timestamp)),
         row("threshold", format!("{} of {operators} operators needed to sign", definition.threshold)),
         row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
-        row("key generation", printable(&definition.dkg_algorithm)),
+        row("key generation", one_line(&definition.dkg_algorithm)),
     ];
     if let Ok(amounts) = definition.deposits_to_sign() {
         let amounts: Vec<String> = amounts.into_iter().map(eth).collect();
@@ -82,7 +84,7 @@ fn operators(definition: &Definition) -> Vec<String> {
 }
 
 fn operator(name: &OperatorName, operator: &OperatorEntry) -> Vec<String> {
-    let mut lines = vec![format!("  {name}  {}", printable(&operator.enr))];
+    let mut lines = vec![format!("  {name}  {}", one_line(&operator.enr))];
     if let Some(wallet) = operator.address.address() {
         let signatures = [operator.config_signature.as_slice(), &operator.enr_signature];
         let least = signatures.into_iter().min_by_key(|signature| signature.len()).unwrap_or_default();
@@ -123,11 +125,6 @@ fn row(what: &str, value: impl Display) -> String {
 pub(in crate::command) fn payments(definition: &Definition) -> String {
     let amounts = definition.activating_deposits().unwrap_or_default();
     amounts.into_iter().map(|gwei| format!("{} ETH", eth(gwei))).collect::<Vec<_>>().join(", then ")
-}
-
-/// Makes text from other operators safe to print, by removing control characters.
-fn printable(text: &str) -> String {
-    text.chars().filter(|letter| !letter.is_control()).collect()
 }
 
 /// Lists all fee recipients and withdrawal addresses of a definition. The withdrawal addresses come last, so that they do not scroll out of

@@ -244,7 +244,7 @@ fn parse_announcement(topic: String, data: String) -> Result<Announcement, Strin
 
 /// Truncates an error message, because a parse error may quote the whole event.
 fn truncate_error(error: impl ToString) -> String {
-    format!("{:.256}", error.to_string())
+    cluster::text::shown(&error.to_string())
 }
 
 fn head(event: HeadEvent) -> Head {

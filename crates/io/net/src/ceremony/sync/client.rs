@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use error_help::printable;
 use futures::AsyncWriteExt;
 use libp2p::PeerId;
 use qbft::PeerIndex;
@@ -12,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use wire::ceremony::{SyncReport, SyncResponse};
 use wire::charon::timestamp;
 
-use super::{ERROR, LocalStatus, NICKNAME, NO_CEREMONY, PROTOCOL, printable, read, write};
+use super::{ERROR, LocalStatus, NICKNAME, NO_CEREMONY, PROTOCOL, read, write};
 use crate::ceremony::peer_table::PeerTable;
 use crate::event::ConnectedPeers;
 use crate::protocol::peer_info::now_ns;

@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use error_help::printable;
 use libp2p::Stream;
 use libp2p::identity::PublicKey;
 use qbft::PeerIndex;
 use tokio::sync::watch;
 use wire::ceremony::{CharonVersion, SyncReport, SyncResponse};
 
-use super::{ERROR, LocalStatus, NICKNAME, printable, read, write};
+use super::{ERROR, LocalStatus, NICKNAME, read, write};
 use crate::ceremony::peer_table::{PeerState, PeerTable};
 use crate::rate_limit::RateLimiters;
 
