@@ -12,7 +12,7 @@ use eth::Slot;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
+use crate::{DataDirectory, Error, cluster_files, json_file, ledger_setup, names};
 
 /// The size above which `attempts.json` or `dismissed-failures.json` is rejected when read. This is only a sanity limit: a node writes
 /// about 20 KiB.
@@ -92,8 +92,7 @@ pub(crate) fn write_list<T: Serialize>(
     name: &'static str,
     items: &[T],
 ) -> Result<(), Error> {
-    let json = serde_json::to_vec(items).expect("numbers and texts are representable in JSON");
-    directory::replace_file(&data.path(name), &json, MODE)
+    json_file::write(&data.path(name), items, MODE)
 }
 
 #[cfg(test)]

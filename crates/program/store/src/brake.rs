@@ -13,7 +13,7 @@ use eth::{Slot, ValidatorIndex};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
+use crate::{DataDirectory, Error, cluster_files, json_file, ledger_setup, names};
 
 /// The size limit for each of the two files. It is enough for more than a million validators.
 const MAX_BYTES: usize = 16 << 20;
@@ -93,7 +93,7 @@ pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
         (*content != T::default()).then(|| Artefact {
             path: name.to_owned(),
             mode: MODE,
-            bytes: json(content).into(),
+            bytes: serde_json::to_vec(content).expect("numbers always make JSON").into(),
         })
     }
 
@@ -110,7 +110,7 @@ pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
 /// # Errors
 /// The file cannot be written.
 pub fn write_causes(data: &DataDirectory, record: &BrakeRecord) -> Result<(), Error> {
-    directory::replace_file(&data.path(names::BRAKE), &json(&Causes::of(record)), MODE)
+    json_file::write(&data.path(names::BRAKE), &Causes::of(record), MODE)
 }
 
 /// Stores the record's acknowledgements.
@@ -118,11 +118,7 @@ pub fn write_causes(data: &DataDirectory, record: &BrakeRecord) -> Result<(), Er
 /// # Errors
 /// The file cannot be written.
 pub fn write_acknowledged(data: &DataDirectory, record: &BrakeRecord) -> Result<(), Error> {
-    directory::replace_file(&data.path(names::BRAKE_ACKNOWLEDGED), &json(&Acknowledged::of(record)), MODE)
-}
-
-fn json(content: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(content).expect("numbers always make JSON")
+    json_file::write(&data.path(names::BRAKE_ACKNOWLEDGED), &Acknowledged::of(record), MODE)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use eth::{SignedBuilderRequestAuth, Slot};
 use parking_lot::Mutex;
 
-use crate::{DataDirectory, cluster_files, directory, names};
+use crate::{DataDirectory, json_file, names};
 
 /// The maximum size of `builder-requests.json`, which stores the signed authorisations for requesting bids from builders. Those for eight
 /// builders in every slot of three epochs take less than a sixth of this.
@@ -40,8 +40,8 @@ impl BuilderRequestStore {
     /// The signatures are not verified here. The builder verifies them, and a forged authorisation does no more harm than a missing one.
     pub fn load(data: &DataDirectory) -> BuilderRequestStore {
         let file = data.path(names::BUILDER_REQUESTS);
-        let json = cluster_files::read("builder requests", &file, "", MAX_BYTES).unwrap_or_default();
-        let stored: Vec<SignedBuilderRequestAuth> = serde_json::from_slice(&json).unwrap_or_default();
+        let stored: Vec<SignedBuilderRequestAuth> =
+            json_file::read_if_intact(&file, MAX_BYTES).unwrap_or_default();
         let store =
             BuilderRequestStore(Arc::new(Shared { file: Mutex::new(Some(file)), ..Shared::default() }));
         store.add(&stored, Slot(0));
@@ -71,9 +71,8 @@ impl BuilderRequestStore {
         let locked_path = self.0.file.lock();
         let Some(path) = locked_path.as_ref() else { return };
         let requests: Vec<SignedBuilderRequestAuth> = self.0.requests.lock().values().cloned().collect();
-        let json = serde_json::to_vec(&requests).expect("requests are representable in JSON");
         // Anyone who reads a request can use it to fetch the builder's bid in the validator's name.
-        if let Err(error) = directory::replace_file(path, &json, 0o600) {
+        if let Err(error) = json_file::write(path, &requests, 0o600) {
             tracing::warn!(
                 topic = "bcast", %error,
                 "Failed to save signed builder requests, so a block proposed right after a restart would get no bids"

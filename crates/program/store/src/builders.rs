@@ -3,20 +3,15 @@
 use cluster::builders::{Builder, BuilderList, DATA_MAX};
 use url::Url;
 
-use crate::{DataDirectory, Error, cluster_files, directory, names};
+use crate::{DataDirectory, Error, json_file, names};
 
 /// The maximum size of the file of builders. The longest valid list takes 10 KB.
 const MAX_BYTES: usize = 64 << 10;
 
 /// Reads the cluster's list of builders. Returns an empty list if the file is missing or damaged. The peers will then send the list again.
 pub fn read(data: &DataDirectory) -> BuilderList {
-    let Ok(json) = cluster_files::read("builders", &data.path(names::BUILDERS), "", MAX_BYTES) else {
-        return BuilderList::default();
-    };
-    match serde_json::from_slice::<BuilderList>(&json) {
-        Ok(list) if list.check().is_ok() => list,
-        _ => BuilderList::default(),
-    }
+    let list = json_file::read_if_intact::<BuilderList>(&data.path(names::BUILDERS), MAX_BYTES);
+    list.filter(|list| list.check().is_ok()).unwrap_or_default()
 }
 
 /// Replaces the stored list of builders.
@@ -24,14 +19,12 @@ pub fn read(data: &DataDirectory) -> BuilderList {
 /// # Errors
 /// The file cannot be written.
 pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
-    let json = serde_json::to_vec(list).expect("a list always makes JSON");
-    directory::replace_file(&data.path(names::BUILDERS), &json, 0o644)
+    json_file::write(&data.path(names::BUILDERS), list, 0o644)
 }
 
 /// Whether the node has learned from its peers that the cluster accepts builder blocks. False if the file is missing or damaged.
 pub fn read_learned_setting(data: &DataDirectory) -> bool {
-    let json = cluster_files::read("builders", &data.path(names::LEARNED_BUILDER_API), "", MAX_BYTES);
-    serde_json::from_slice(&json.unwrap_or_default()).unwrap_or(false)
+    json_file::read_if_intact(&data.path(names::LEARNED_BUILDER_API), MAX_BYTES).unwrap_or(false)
 }
 
 /// Stores whether the cluster accepts blocks from builders. A node without its own `--builder-api` setting learns this from its peers, and
@@ -40,11 +33,7 @@ pub fn read_learned_setting(data: &DataDirectory) -> bool {
 /// # Errors
 /// The file cannot be written.
 pub fn write_learned_setting(data: &DataDirectory, takes_builders: bool) -> Result<(), Error> {
-    directory::replace_file(
-        &data.path(names::LEARNED_BUILDER_API),
-        takes_builders.to_string().as_bytes(),
-        0o644,
-    )
+    json_file::write(&data.path(names::LEARNED_BUILDER_API), &takes_builders, 0o644)
 }
 
 const SPECIAL_CHARACTERS_NEED_HEX: &str = "write this data as hex after #0x";

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use error_help::Explanation;
 use reconfiguration::exit_record::ExitRecord;
 
-use crate::{DataDirectory, Error, cluster_files, directory, names};
+use crate::{DataDirectory, Error, cluster_files, json_file, names};
 
 /// The maximum size in bytes of the file that records who may hold signatures of the validators' voluntary exits. A holder may be another
 /// node, or an operator who was given signed exits. The file needs about 110 bytes per validator for each holder.
@@ -59,9 +59,7 @@ pub fn add(data: &DataDirectory, updates: &ExitRecord) -> Result<(), Error> {
     if !has_changed {
         return Ok(());
     }
-    let path = data.path(names::EXIT_RECORD);
-    let json = serde_json::to_vec(&record).expect("a record always makes JSON");
-    directory::replace_file(&path, &json, 0o644)
+    json_file::write(&data.path(names::EXIT_RECORD), &record, 0o644)
 }
 
 #[cfg(test)]

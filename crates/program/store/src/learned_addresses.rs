@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DataDirectory, Error, cluster_files, directory, names};
+use crate::{DataDirectory, Error, json_file, names};
 
 /// The maximum size of the file in which a node stores the network addresses that it has learned from its peer connections.
 const MAX_BYTES: usize = 1 << 20;
@@ -27,8 +27,7 @@ pub struct LearnedAddresses {
 impl LearnedAddresses {
     /// Reads the peers' network addresses that the node has learned from earlier connections. A missing or damaged file gives no addresses.
     pub fn read(data: &DataDirectory) -> LearnedAddresses {
-        let json = cluster_files::read("addresses", &data.path(names::LEARNED_ADDRESSES), "", MAX_BYTES);
-        json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+        json_file::read_if_intact(&data.path(names::LEARNED_ADDRESSES), MAX_BYTES).unwrap_or_default()
     }
 
     /// Replaces the stored addresses.
@@ -36,8 +35,7 @@ impl LearnedAddresses {
     /// # Errors
     /// The file cannot be written.
     pub fn write(&self, data: &DataDirectory) -> Result<(), Error> {
-        let json = serde_json::to_vec(self).expect("texts always make JSON");
-        directory::replace_file(&data.path(names::LEARNED_ADDRESSES), &json, 0o644)
+        json_file::write(&data.path(names::LEARNED_ADDRESSES), self, 0o644)
     }
 }
 

@@ -46,6 +46,7 @@ pub mod exit_record;
 pub mod exits;
 pub mod fees;
 pub mod formats;
+mod json_file;
 pub mod keys_to_import;
 pub mod last_start;
 pub mod learned_addresses;

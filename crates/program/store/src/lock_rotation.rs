@@ -40,7 +40,7 @@ use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
 use crate::names::SUGGESTION;
-use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
+use crate::{DataDirectory, Error, cluster_files, json_file, ledger_setup, names};
 
 /// The name of the file with a copy of the lock that is being replaced.
 pub const PREVIOUS_LOCK: &str = "former-lock.json";
@@ -428,15 +428,13 @@ impl UnusedSharesMarker {
     /// # Errors
     /// The file cannot be written.
     pub fn write(&self, lock_hash: Root, last_old_epoch: Epoch) -> Result<(), Error> {
-        let json = serde_json::to_vec(&FirstEpochContent { lock_hash, last_old_epoch });
-        replace_file(&self.0, &json.expect("numbers always make JSON"), 0o644)
+        json_file::write(&self.0, &FirstEpochContent { lock_hash, last_old_epoch }, 0o644)
     }
 
     /// Reads the file which shows that the key shares from a resharing have never signed. Returns the hash of their cluster lock, and the
     /// epoch after which they may sign. Returns `None` if the file is missing or damaged.
     pub(crate) fn read(&self) -> Option<(Root, Epoch)> {
-        let json = cluster_files::read("note", &self.0, "", 1_024).ok()?;
-        let content: FirstEpochContent = serde_json::from_slice(&json).ok()?;
+        let content: FirstEpochContent = json_file::read_if_intact(&self.0, 1_024)?;
         Some((content.lock_hash, content.last_old_epoch))
     }
 

@@ -11,7 +11,7 @@ use eth::Epoch;
 use reconfiguration::share_bundle::Generation;
 pub use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 
-use crate::{DataDirectory, Error, cluster_files, directory, names};
+use crate::{DataDirectory, Error, cluster_files, directory, json_file, names};
 
 /// The maximum size in bytes of the two files that this module reads: the list of recovery keys, and the record of when the current key
 /// shares took over.
@@ -22,8 +22,7 @@ const MAX_BYTES: usize = 64 << 10;
 ///
 /// Returns no keys if the file is missing or damaged. The node then reminds its operator to create a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
-    let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
-    json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+    json_file::read_if_intact(&data.path(names::RECOVERY_KEYS), MAX_BYTES).unwrap_or_default()
 }
 
 /// Stores the public recovery keys of the node's backups. Each backup holds the private half of one recovery key.

@@ -9,7 +9,7 @@ use duty::ValidatorConfig;
 use eth::{Address, Epoch, PublicKeyBytes, SignedValidatorRegistration};
 use serde::{Deserialize, Serialize};
 
-use crate::{DataDirectory, cluster_files, names};
+use crate::{DataDirectory, json_file, names};
 
 /// The maximum size of the file of previous fee recipients, which is enough for 100,000 validators.
 const MAX_BYTES: usize = 64 << 20;
@@ -29,8 +29,7 @@ pub fn path(data: &DataDirectory) -> PathBuf {
 
 /// Reads each validator's current and previous fee recipients. A missing or damaged file gives an empty map.
 pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
-    let json = cluster_files::read("previous fee recipients", path, "", MAX_BYTES);
-    let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
+    let entries: Vec<Entry> = json_file::read_if_intact(path, MAX_BYTES).unwrap_or_default();
     let validator = |Entry { pubkey, fee_recipient, previous }| {
         (GroupKey(pubkey), ValidatorConfig { fee_recipient, previous_recipients: previous })
     };

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use signer::KeyTable;
 
-use crate::{DataDirectory, cluster_files, directory, fees, names};
+use crate::{DataDirectory, fees, json_file, names};
 
 /// The maximum size of the preferences file. Enough for three epochs, with one entry per slot on each of eight chain branches.
 const MAX_BYTES: usize = 1 << 20;
@@ -65,8 +65,7 @@ impl PreferenceStore {
     /// fees, so entries with an invalid signature are skipped.
     pub fn load(data: &DataDirectory, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = data.path(names::PROPOSER_PREFERENCES);
-        let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
-        let entries: Vec<Entry> = serde_json::from_slice(&json).unwrap_or_default();
+        let entries: Vec<Entry> = json_file::read_if_intact(&file, MAX_BYTES).unwrap_or_default();
         let to_verify = |entry: &Entry| Verify {
             key: GroupKey(entry.pubkey),
             share: None,
@@ -135,9 +134,8 @@ impl PreferenceStore {
         let entries: Vec<Entry> = known_preferences.all().map(entry).collect();
         // Unlock the preferences before writing to disk. The engine's task also locks the preferences, and must never wait for the disk.
         drop(known_preferences);
-        let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
         if let Some(path) = locked_path.as_ref()
-            && let Err(error) = directory::replace_file(path, &json, 0o644)
+            && let Err(error) = json_file::write(path, &entries, 0o644)
         {
             tracing::warn!(topic = "bcast", %error, "Failed to save published proposer preferences, so they will be lost on restart");
         }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use slashing::Interchange;
 
 use super::{declaration, declared, exists, read_history};
-use crate::{DataDirectory, Error, cluster_files, directory, names};
+use crate::{DataDirectory, Error, directory, json_file, names};
 
 /// The size limit for the list of unchecked validators. It is enough for more than 100,000.
 const MAX_LIST_BYTES: usize = 16 << 20;
@@ -36,8 +36,7 @@ enum Watched {
 
 impl Watched {
     fn write(&self, data: &DataDirectory) -> Result<(), Error> {
-        let json = serde_json::to_vec(self).expect("keys always make JSON");
-        directory::replace_file(&data.path(names::KEYS_WATCHED), &json, 0o644)
+        json_file::write(&data.path(names::KEYS_WATCHED), self, 0o644)
     }
 }
 
@@ -195,8 +194,7 @@ pub(crate) fn update_unchecked(
 }
 
 fn read_watched(data: &DataDirectory) -> Option<Watched> {
-    let json = cluster_files::read("the marker file", &data.path(names::KEYS_WATCHED), "", MAX_LIST_BYTES);
-    serde_json::from_slice(&json.ok()?).ok()
+    json_file::read_if_intact(&data.path(names::KEYS_WATCHED), MAX_LIST_BYTES)
 }
 
 /// Stores the validators that have not passed the doppelganger check, so that a restart does not check the others again.
