@@ -35,6 +35,7 @@
 
 mod ceremony_journal;
 mod consent;
+pub mod durable;
 mod envelope;
 mod epoch_clock;
 mod error;

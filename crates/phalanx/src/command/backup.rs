@@ -188,8 +188,7 @@ pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
         return Err(error).with_context(cannot_write);
     }
     // Some file systems cannot sync a directory.
-    let _ =
-        File::open(Path::new(".").join(path).with_file_name("")).and_then(|directory| directory.sync_all());
+    let _ = custody::durable::sync_name(path);
     Ok(())
 }
 

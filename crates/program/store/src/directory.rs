@@ -227,9 +227,7 @@ pub fn remove_durably(path: &Path) -> Result<(), Error> {
 
 /// Waits until the directory entries are on disk.
 pub(crate) fn sync_directory(directory: &Path) -> Result<(), Error> {
-    fs::File::open(directory)
-        .and_then(|opened| opened.sync_all())
-        .map_err(|cause| write_error(directory, cause))
+    custody::durable::sync(directory).map_err(|cause| write_error(directory, cause))
 }
 
 fn write_error(path: &Path, cause: io::Error) -> Error {

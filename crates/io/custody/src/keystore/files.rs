@@ -32,7 +32,7 @@ pub(super) fn write_once(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Err
 }
 
 pub(super) fn sync(path: &Path) -> Result<(), Error> {
-    File::open(path).and_then(|file| file.sync_all()).map_err(|error| Error::io(path, "sync", error))
+    crate::durable::sync(path).map_err(|error| Error::io(path, "sync", error))
 }
 
 pub(super) fn fault_of(path: &Path, fault: KeystoreFault) -> Error {

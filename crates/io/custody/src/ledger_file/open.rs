@@ -28,8 +28,7 @@ pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
     let draft = beside(path, ".new");
     remove_leftovers(&draft)?;
     write_empty(&draft, owner)?;
-    std::fs::rename(&draft, path).map_err(|error| Error::io(path, "create", error))?;
-    sync_directory_of(path)?;
+    crate::durable::rename(&draft, path).map_err(|error| Error::io(path, "create", error))?;
     open_locked(path, Some(owner), lock)
 }
 
@@ -382,11 +381,7 @@ fn remove_leftovers(draft: &Path) -> Result<(), Error> {
 
 /// Syncs the directory of `path`, so that a new file name survives a crash.
 pub(crate) fn sync_directory_of(path: &Path) -> Result<(), Error> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let directory = parent.map_or_else(|| PathBuf::from("."), Path::to_owned);
-    File::open(&directory)
-        .and_then(|opened| opened.sync_all())
-        .map_err(|error| Error::io(&directory, "sync the directory", error))
+    crate::durable::sync_name(path).map_err(|error| Error::io(path, "sync the directory of", error))
 }
 
 fn restrict_to_owner(file: &File) -> std::io::Result<()> {
@@ -485,7 +480,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let gone = directory.path().join("gone");
         let failed = sync_directory_of(&gone.join("ledger.sqlite"));
-        assert!(matches!(&failed, Err(Error::Io { path, .. }) if *path == gone), "{failed:?}");
+        assert!(matches!(&failed, Err(Error::Io { path, .. }) if path.starts_with(&gone)), "{failed:?}");
         sync_directory_of(Path::new("ledger.sqlite")).expect("a bare name is in the working directory");
     }
 }

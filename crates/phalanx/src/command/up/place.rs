@@ -189,8 +189,7 @@ impl Place {
     fn move_result(&self) -> anyhow::Result<()> {
         let moving = self.setup.join(MOVING);
         if !exists(&moving)? {
-            fs::rename(self.output(), &moving)?;
-            File::open(&self.setup)?.sync_all()?;
+            custody::durable::rename(&self.output(), &moving)?;
         }
         // If another user owns the directory, the permissions of the files have to suffice.
         let _ = fs::set_permissions(&self.data, fs::Permissions::from_mode(0o700));
@@ -203,8 +202,7 @@ impl Place {
             if target.symlink_metadata().is_ok() {
                 bail!("{} already exists", target.display());
             }
-            fs::rename(moving.join(&name), target)?;
-            File::open(&self.data)?.sync_all()?;
+            custody::durable::rename(&moving.join(&name), &target)?;
         }
         Ok(())
     }

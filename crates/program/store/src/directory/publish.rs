@@ -12,6 +12,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use custody::durable;
+
 use super::{sync_directory, write_error};
 use crate::{Error, names};
 
@@ -175,7 +177,7 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
         remove(&place);
         // Sync before each rename, so that all earlier renames are durable. Then, if the cluster lock is in place after a crash, so are all
         // other files.
-        let result = sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
+        let result = durable::sync(directory).and_then(|()| fs::rename(draft.join(&name), &place));
         moved.push(place);
         if let Err(error) = result {
             for place in &moved {
@@ -202,10 +204,6 @@ fn keep_private(draft: &Path, directory: &Path) -> io::Result<()> {
     let private = common_permissions | special_bits;
     let _ = fs::set_permissions(directory, fs::Permissions::from_mode(private));
     Ok(())
-}
-
-fn sync(directory: &Path) -> io::Result<()> {
-    fs::File::open(directory)?.sync_all()
 }
 
 /// Removes a file or a directory, ignoring errors. If the path remains, the caller's next step fails and reports the problem.
