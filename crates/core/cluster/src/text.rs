@@ -14,6 +14,7 @@ use std::borrow::Cow;
 use encoding_rs::UTF_8;
 use error_help::{Explain, Explanation};
 use serde::de::DeserializeOwned;
+use serde_path_to_error::Segment;
 use zeroize::Zeroizing;
 
 /// The maximum number of characters of untrusted text that a message quotes.
@@ -98,8 +99,25 @@ pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotJson> {
     serde_json::from_str(&text).map_err(|problem| match text.as_bytes() {
         [] => NotJson::Shape("it is empty".to_owned()),
         [0, _, ..] | [_, 0, ..] => NotText::Unmarked.into(),
-        _ => NotJson::Shape(shown(&without_value(&problem.to_string()))),
+        _ => {
+            let cause = shown(&without_value(&problem.to_string()));
+            match invalid_field::<T>(&text).filter(|_| problem.is_data()) {
+                Some(field) => NotJson::Shape(format!("its {field} is invalid: {cause}")),
+                None => NotJson::Shape(cause),
+            }
+        }
     })
+}
+
+/// Returns the field whose value does not parse. Tracking the path is slow, so only a file that has failed is parsed this way.
+fn invalid_field<T: DeserializeOwned>(text: &str) -> Option<String> {
+    let error =
+        serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_str(text)).err()?;
+    let Segment::Map { key } = error.path().iter().next_back()? else { return None };
+
+    // A map's key comes from the file, and goes into a message.
+    let is_name = key.len() <= 32 && key.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
+    is_name.then(|| key.clone())
 }
 
 /// Sanitises untrusted text for use in a message: one line of at most 200 characters, without control characters.
@@ -154,6 +172,19 @@ mod tests {
     fn a_greeting_in_a_code_page_does_not_hide_what_follows() {
         assert_eq!(decode_lossy(b"Gr\xfc\xdfe\nphx1"), "Gr\u{fffd}\u{fffd}e\nphx1");
         assert_eq!(decode_lossy(b"\xff\xfea\0b\0"), "ab");
+    }
+
+    #[test]
+    fn a_json_fault_names_a_field_but_no_other_key() {
+        let fault = |json: &str| {
+            from_json::<std::collections::BTreeMap<String, u8>>(json.as_bytes())
+                .expect_err("it is wrong")
+                .to_string()
+        };
+        assert!(
+            fault(r#"{"slot": 1, "epoch": "x"}"#).starts_with("its epoch is invalid: invalid type: string, ")
+        );
+        assert!(fault(r#"{"Hunter2": "x"}"#).starts_with("invalid type: string, "));
     }
 
     #[test]

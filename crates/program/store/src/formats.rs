@@ -204,30 +204,19 @@ impl Format {
 
     /// Turns an error of the JSON parser into a message for the user.
     fn describe_problem(self, file: &[u8], parser_error: &str) -> String {
-        if Format::of(file) != Some(self) {
-            // The file does not look like the expected format. If it looks like another known format, name that format.
-            let expected_formats = [self];
-            if let Some(message) = Format::mistaken(file, &expected_formats) {
-                return message;
-            }
-            // The file has no known format. A "missing field" error then says nothing useful, so leave it out of the message.
-            let detail = if parser_error.contains("missing field") {
-                String::new()
-            } else {
-                format!(": {parser_error}")
-            };
-            return format!("it is not {}{detail}", self.name);
+        let syntax_error = serde_json::from_str::<IgnoredAny>(&cluster::text::decode_lossy(file)).err();
+
+        if Format::of(file) == Some(self) {
+            let is_truncated = syntax_error.is_some_and(|error| error.is_eof());
+            let damage = if is_truncated { "it is truncated" } else { parser_error };
+            return format!("it looks like {}, but {damage}. Get a complete copy of the file", self.name);
         }
-        // The file looks like the expected format, so it must be damaged.
-        let (cause, position) = parser_error.rsplit_once(" at line ").unwrap_or((parser_error, ""));
-        let damage = if cause.contains("EOF while parsing") {
-            "it is truncated".to_owned()
-        } else if let Some(field) = field_at(file, position) {
-            format!("its {field} is invalid: {cause}")
-        } else {
-            parser_error.to_owned()
-        };
-        format!("it looks like {}, but {damage}. Get a complete copy of the file", self.name)
+
+        Format::mistaken(file, &[self]).unwrap_or_else(|| match syntax_error {
+            // Which field some other JSON lacks is of no interest.
+            None if file.contains(&b'{') => format!("it is not {}", self.name),
+            _ => format!("it is not {}: {parser_error}", self.name),
+        })
     }
 }
 
@@ -255,23 +244,6 @@ fn find_json_start(text: &str) -> Option<usize> {
         }
     }
     None
-}
-
-/// Returns the name of the JSON field whose string value ends at `place`. `place` comes from a parse error, and looks like `3 column 17`.
-fn field_at(file: &[u8], place: &str) -> Option<String> {
-    let (line, column) = place.split_once(" column ")?;
-    let text = cluster::text::decode(file).ok()?;
-    let line_index = line.parse::<usize>().ok()?.checked_sub(1)?;
-    let column: usize = column.parse().ok()?;
-    let before = text.lines().nth(line_index)?.get(..column)?;
-    // The text must end with `"name": "value"`. Splitting it at the last four quotes gives five parts.
-    let mut parts: Vec<&str> = before.rsplitn(5, '"').collect();
-    parts.reverse();
-    let [_, name, colon, _value, ""] = parts[..] else { return None };
-    // The name goes into an error message, so accept only a short word of lower-case letters and underscores.
-    let is_name =
-        name.len() <= 32 && name.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
-    if is_name && colon.trim() == ":" { Some(name.to_owned()) } else { None }
 }
 
 #[cfg(test)]
