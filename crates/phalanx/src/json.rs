@@ -17,6 +17,7 @@ static DOCUMENT: Mutex<Option<Pending>> = Mutex::new(None);
 #[derive(Default)]
 struct Pending {
     write: Option<Writer>,
+    is_streaming: bool,
     remarks: Remarks,
 }
 
@@ -65,6 +66,11 @@ pub(crate) fn begin(words: impl Iterator<Item = OsString>) {
     }
 }
 
+/// Turns the output into a stream for a parent process: each warning is a document at once, and the result comes last.
+pub(crate) fn begin_stream() {
+    *document() = Some(Pending { is_streaming: true, ..Pending::default() });
+}
+
 pub(crate) fn is_wanted() -> bool {
     document().is_some()
 }
@@ -82,7 +88,14 @@ pub(crate) fn set_verbatim(json: String) {
 }
 
 pub(crate) fn add_warning(warning: &str) {
-    update(|pending| pending.remarks.warnings.push(warning.to_owned()));
+    update(|pending| {
+        if pending.is_streaming {
+            // A parent that has gone needs no warning.
+            let _ = writeln!(io::stdout(), "{}", serde_json::json!({ "warnings": [warning] }));
+        } else {
+            pending.remarks.warnings.push(warning.to_owned());
+        }
+    });
 }
 
 /// Returns the warnings so far.
@@ -97,7 +110,7 @@ pub(crate) fn set_error(kind: FailureKind, error: &Explanation) {
 
 /// Prints the document. A closed pipe is not an error.
 pub(crate) fn finish() -> anyhow::Result<()> {
-    let Some(Pending { write, remarks }) = document().take() else { return Ok(()) };
+    let Some(Pending { write, remarks, .. }) = document().take() else { return Ok(()) };
 
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match write {

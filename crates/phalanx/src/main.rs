@@ -85,7 +85,11 @@ fn main() -> ExitCode {
         return command::report::transfer::export_to_parent(path.as_ref());
     }
 
-    json::begin(std::env::args_os());
+    if command::up::until::Until::given().is_some() {
+        json::begin_stream();
+    } else {
+        json::begin(std::env::args_os());
+    }
     let code = run_and_explain();
     json::finish().inspect_err(errors::print).map_or(ExitCode::FAILURE, |()| code)
 }

@@ -32,6 +32,21 @@ impl OperatorName {
         self.position
     }
 
+    /// Returns the nickname, unless it is missing or only repeats the peer name.
+    pub fn chosen_name(&self) -> Option<&str> {
+        (!self.nickname.is_empty() && self.nickname != self.peer_name).then_some(&self.nickname)
+    }
+
+    /// Returns the nickname, or else the peer name. Anyone can pick any nickname, so show the operator's number beside it.
+    pub fn short(&self) -> &str {
+        self.chosen_name().unwrap_or(&self.peer_name)
+    }
+
+    /// Whether the lower-case `name` is the nickname or the peer name.
+    pub fn is_called(&self, name: &str) -> bool {
+        [&self.nickname, &self.peer_name].iter().any(|own| !own.is_empty() && own.to_lowercase() == name)
+    }
+
     /// Adds the nickname that the operator's node reported, which may be empty. Only letters, digits and `-_.@'` are kept, and other
     /// characters become single spaces, so that a nickname cannot imitate the surrounding text.
     #[must_use]

@@ -8,7 +8,6 @@ mod tests;
 use cluster::words::count;
 use serde::Serialize;
 
-use crate::nicknames::nicknames_first;
 use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, NodeStatus, Subject, Verdict};
 use crate::words::sentence;
@@ -59,11 +58,11 @@ impl Banner {
     pub fn of(status: &NodeStatus) -> Banner {
         let mut banner = Banner::of_findings(status);
 
-        let names = status.operators();
-        banner.headline = nicknames_first(&banner.headline, &names);
+        let roster = status.roster();
+        banner.headline = roster.nicknames_first(&banner.headline);
         for Problem { cause, consequence, help, .. } in &mut banner.problems {
             for text in [cause, consequence, help] {
-                *text = nicknames_first(text, &names);
+                *text = roster.nicknames_first(text);
             }
         }
         banner

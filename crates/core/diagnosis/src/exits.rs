@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::{GroupKey, OperatorName};
+use cluster::{GroupKey, Roster};
 use eth::Epoch;
 use serde::{Deserialize, Serialize};
 
@@ -35,10 +35,10 @@ pub struct OpenExit {
 
 impl OpenExit {
     /// Returns a text that lists the operators who have signed this voluntary exit, grouped by the exit epoch that they signed.
-    pub fn signers_text(&self) -> String {
+    pub fn signers_text(&self, roster: &Roster) -> String {
         let of_epoch = |(epoch, shares): (&Epoch, &BTreeSet<u8>)| {
             let names: Vec<String> =
-                shares.iter().map(|share| OperatorName::of_share(*share).to_string()).collect();
+                shares.iter().map(|share| roster.name(share.saturating_sub(1)).to_string()).collect();
             format!("{} for epoch {epoch}", names.join(", "))
         };
         self.signers.iter().map(of_epoch).collect::<Vec<_>>().join("; ")

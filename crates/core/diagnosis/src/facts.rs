@@ -64,6 +64,7 @@ pub struct Facts {
     pub needed: usize,
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeFacts>,
+    pub roster: cluster::Roster,
     /// Problems with the network routes to the other nodes of the cluster. There are two kinds:
     ///
     /// - A peer is reachable through only one relay or one other peer.

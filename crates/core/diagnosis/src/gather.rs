@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::OperatorName;
+use cluster::{OperatorName, Roster};
 use duty::beacon_nodes::{Condition, Overview};
 use duty::{DutyKind, Reason, Time};
 use eth::{Epoch, Slot, Spec};
@@ -15,7 +15,6 @@ use crate::exits;
 use crate::facts::{Age, Blocker, Facts, Failure, Isolation, LidoFacts, NodeFacts, Stages, Tally, Wait};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
-use crate::nicknames::with_nicknames;
 use crate::observations::Observations;
 use crate::readiness::Readiness;
 use crate::status::Outcome;
@@ -65,11 +64,6 @@ impl Facts {
         let readiness = observed.readiness(now, spec);
         let operators = operators(identity, me, observed);
         let needed = identity.threshold.max(qbft::quorum(operators.len()));
-        let mut changes = observed.changes.clone();
-        for change in &mut changes {
-            change.title = with_nicknames(&change.title, &operators);
-            change.state = with_nicknames(&change.state, &operators);
-        }
         let history = &observed.history;
         let slashed = history.validators.iter().filter(|validator| validator.is_slashed);
         let unslashed = history.validators.iter().filter(|validator| !validator.is_slashed);
@@ -112,7 +106,8 @@ impl Facts {
             ignored_settings: observed.ignored_settings.clone(),
             exposed_secrets: observed.exposed_secrets.clone(),
             proposer_config: observed.proposer_config.clone(),
-            changes,
+            changes: observed.changes.clone(),
+            roster: roster(identity, me, observed),
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             isolation: Isolation::of(&overview, &observed.peerless_beacon_nodes, me),
             degradations: observed.degradations.clone(),
@@ -388,11 +383,15 @@ fn unix_time(time: Time, spec: &Spec) -> u64 {
 
 /// Returns each node's display name, in operator order.
 pub(crate) fn operators(identity: &Identity, me: usize, observed: &Observations) -> Vec<String> {
+    roster(identity, me, observed).all().iter().map(ToString::to_string).collect()
+}
+
+pub(crate) fn roster(identity: &Identity, me: usize, observed: &Observations) -> Roster {
     let operator = |(index, name): (u8, &String)| {
         let is_me = usize::from(index) == me;
         let nickname =
             if is_me { identity.nickname.clone() } else { observed.peers.nickname(PeerIndex(index)) };
-        OperatorName::at(index).nickname(&nickname).peer_name(name).to_string()
+        OperatorName::at(index).nickname(&nickname).peer_name(name)
     };
     (0..=u8::MAX).zip(&identity.peers).map(operator).collect()
 }

@@ -31,7 +31,7 @@ use self::heads::Heads;
 pub use self::liveness::{Liveness, POLL_INTERVAL};
 use self::outages::Outages;
 pub use self::peers::PeerReports;
-pub(crate) use self::peers::program;
+pub(crate) use self::peers::Program;
 pub use self::signing::SigningCoverage;
 use crate::attempts::{Attempts, Fault};
 use crate::exits::Exits;
@@ -92,8 +92,9 @@ pub struct Observations {
     pub peers: PeerReports,
     /// Tracks which connected peers are responding.
     pub liveness: Liveness,
-    /// The round-trip time of the latest successful ping to each peer.
     pub pings: BTreeMap<PeerIndex, Duration>,
+    pub is_reached_from_outside: bool,
+    pub is_confined: Option<bool>,
     /// Weak points in this node's connectivity. Lists the peers that it can reach through only one intermediary, which is either a relay or
     /// another peer. Also says whether the node's public IP address seems to have changed.
     pub ways: Ways,

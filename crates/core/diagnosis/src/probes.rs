@@ -29,7 +29,6 @@ use self::machine::Machine;
 use self::member::Member;
 use self::network::Port;
 use self::running_node::RunningNode;
-use crate::nicknames::nicknames_first;
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::words::sentence;
 
@@ -116,9 +115,9 @@ impl Probes {
         findings.push(blocks::finding(member, spec, self.now).under(Topic::Peers));
         findings.extend(node.iter().flat_map(|node| node.verdict_findings(&self.beacon_nodes.failing())));
 
-        let names = node.map(|node| node.status.operators()).unwrap_or_default();
+        let roster = node.map(|node| node.status.roster()).unwrap_or_default();
         for finding in &mut findings {
-            finding.help = nicknames_first(&finding.help, &names);
+            finding.help = roster.nicknames_first(&finding.help);
         }
         findings
     }

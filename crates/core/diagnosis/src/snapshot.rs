@@ -10,11 +10,11 @@ use qbft::PeerIndex;
 use crate::explanation::readiness_text;
 use crate::facts::Facts;
 use crate::findings::backup_advice;
-use crate::gather::operators;
+use crate::gather::{operators, roster};
 use crate::history::{ChainValidator, History, Steps};
 use crate::identity::Identity;
 use crate::losses::{TOO_FEW_NODES, is_missed};
-use crate::observations::{Observations, program};
+use crate::observations::{Observations, Program};
 use crate::protocol;
 use crate::status::{
     BeaconNodes, DutyStatus, Finding, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Restart,
@@ -45,7 +45,9 @@ impl NodeStatus {
         let slot = spec.slot_at_ns(now.0);
         let mut peers = peers(identity, me, observed, slot, spec.slot_duration_ms);
         if let Some(own) = peers.get_mut(me) {
-            own.program = Some(program("Phalanx", &identity.version, &identity.git_hash));
+            let program = Program::new("Phalanx", &identity.version, &identity.git_hash);
+            own.program = Some(program.to_string());
+            own.version = Some(program.short_version());
             own.lock_hash = Some(identity.lock_hash);
             own.is_able = observed.is_able(now, spec, identity.validators);
             own.has_backup = Some(observed.has_backup);
@@ -86,6 +88,8 @@ impl NodeStatus {
                 cluster: identity.cluster.clone(),
                 is_in_fleet: identity.is_in_fleet,
                 threshold: identity.threshold,
+                is_confined: observed.is_confined,
+                is_reached_from_outside: observed.is_reached_from_outside,
             },
             ready: Ready {
                 code: facts.readiness as i64,
@@ -161,12 +165,14 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
     let counted: Vec<&Steps> =
         past.filter(|steps| !steps.signers.is_empty() && !steps.are_peers_excused).collect();
     let mut peers = Vec::new();
-    for (index, operator) in (0..=u8::MAX).map(PeerIndex).zip(operators(identity, me, observed)) {
+    for (index, operator) in (0..=u8::MAX).map(PeerIndex).zip(roster(identity, me, observed).all()) {
         let delays: Vec<i64> = counted.iter().filter_map(|steps| steps.delay_of(index.0)).collect();
         let mut peer = Peer {
             name: name_of(&identity.peers, index),
-            operator: Some(operator),
-            program: observed.peers.program(index),
+            operator: Some(operator.to_string()),
+            nickname: operator.chosen_name().unwrap_or_default().to_owned(),
+            program: observed.peers.program(index).map(ToString::to_string),
+            version: observed.peers.program(index).map(Program::short_version),
             is_me: usize::from(index.0) == me,
             is_connected: observed.connected.contains(&index),
             signed: delays.len(),
@@ -189,6 +195,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             peer.is_able = report.is_able.filter(|_| peer.is_connected);
             peer.has_backup = report.has_backup;
             peer.moves_validators = report.moves_validators;
+            peer.builder_api = Some(report.builder_api);
         }
         peers.push(peer);
     }

@@ -8,10 +8,11 @@ mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::{OperatorName, Roster};
 use eth::{Root, Slot, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-pub use self::subject::Subject;
+pub use self::subject::{Party, Subject};
 pub use self::topic::Topic;
 pub(crate) use self::verdict::node_count;
 pub use self::verdict::{ClusterState, Finding, Level, Margin, NodeState, NodeVerdict, Verdict};
@@ -77,9 +78,11 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Returns the display names of all operators, including their nicknames, in operator order.
-    pub fn operators(&self) -> Vec<String> {
-        self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
+    pub fn roster(&self) -> Roster {
+        let name = |(position, peer): (usize, &Peer)| {
+            OperatorName::at(position).nickname(&peer.nickname).peer_name(&cluster::text::shown(&peer.name))
+        };
+        self.peers.iter().enumerate().map(name).collect()
     }
 
     /// Whether the node that reported this status uses the cluster lock with hash `lock_hash`. This lets a caller detect that the
@@ -112,6 +115,12 @@ pub struct Node {
     pub is_in_fleet: bool,
     /// The number of partial signatures needed for a full signature.
     pub threshold: usize,
+    /// Whether the networking code runs in a sandboxed process, apart from the key shares.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_confined: Option<bool>,
+    /// Whether a peer has connected to the node's port from another network.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_reached_from_outside: bool,
 }
 
 /// Whether a node can do its duties.
@@ -152,6 +161,9 @@ pub struct Change {
     pub kind: ChangeKind,
     /// A short description of the suggested cluster change.
     pub title: String,
+    /// The title without its count, such as "exit validators". Empty if the title names operators.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub action: String,
     /// The full hash of the suggested change. An operator who approves or rejects the change non-interactively identifies it by this hash.
     pub hash: String,
     /// A full description of the suggested cluster change. Once `is_closed` is true, only the addresses or builders that it names.
@@ -205,6 +217,11 @@ pub struct Peer {
     pub name: String,
     /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name.
     pub operator: Option<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub nickname: String,
+    /// The version without its commit, such as `0.9.0`. That of another program has its name too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// The peer's software and version, once it has reported them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
@@ -226,7 +243,7 @@ pub struct Peer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     pub problem: Option<String>,
-    /// The recent round-trip time to the peer, while the peer is connected.
+    /// The shortest of the last three pings, while the peer responds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_ms: Option<u64>,
     /// The hash of the peer's cluster lock, once it has reported one.
@@ -242,6 +259,9 @@ pub struct Peer {
     /// Whether the peer has reported that its software can remove validators and import existing ones.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub moves_validators: bool,
+    /// The peer's `--builder-api` setting, once it has reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub builder_api: Option<bool>,
 }
 
 /// The consensus protocol that the cluster's nodes use with each other, and the nodes that slow the cluster down.
@@ -318,6 +338,9 @@ pub struct OperatorClients {
     /// brackets appear if the beacon node is a backup (a fallback or a spare), or has a problem. Empty until the operator's node has
     /// reported its beacon nodes.
     pub clients: Vec<String>,
+    /// The clients of the first beacon node, without its role or condition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub main_clients: Option<String>,
 }
 
 /// The cluster's exposure to a bug in a single consensus or execution client.

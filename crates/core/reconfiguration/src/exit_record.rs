@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::words::count;
-use cluster::{GroupKey, Lock, NodePublicKey, OperatorName};
+use cluster::{GroupKey, Lock, NodePublicKey, Roster};
 use eth::{ValidatorIndex, VoluntaryExit};
 use serde::{Deserialize, Serialize};
 
@@ -103,21 +103,25 @@ impl ExitRecord {
     /// validators". An exit file contains a fully signed exit. A validator is counted only if `is_selected` returns true for it.
     ///
     /// Operators who have left the cluster share one sentence, so the number of sentences does not grow with each change of operators.
-    pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Group the holders by their sentence, which is the same for all departed operators. A sentence also includes a count of
-        // validators. That count must not split a group, so it is 0 in the map's keys.
+    pub fn in_words(
+        &self,
+        lock: &Lock,
+        roster: &Roster,
+        is_selected: impl Fn(&GroupKey) -> bool,
+    ) -> Vec<String> {
+        // All departed operators share one sentence.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
             if !selected.is_empty() {
-                let wording = holder.sentence(lock, 0);
+                let wording = holder.sentence(lock, roster, 0);
                 let (_, keys) = groups.entry(wording).or_insert((*holder, BTreeSet::new()));
                 keys.extend(selected);
             }
         }
         let mut sentences = Vec::new();
         for (holder, keys) in groups.into_values() {
-            sentences.push(holder.sentence(lock, keys.len()));
+            sentences.push(holder.sentence(lock, roster, keys.len()));
         }
         sentences
     }
@@ -163,10 +167,10 @@ impl Holder {
     /// - For an operator, the operator's name, or "a former operator" if `lock` no longer lists them.
     /// - "file" for partial signatures that were exported to files.
     /// - "cluster" for partial signatures that were sent to all peers.
-    pub fn name(self, lock: &Lock) -> String {
+    pub fn name(self, lock: &Lock, roster: &Roster) -> String {
         match self {
             Holder::Operator(key) => match lock.share_index(&key) {
-                Ok(share) => OperatorName::of_share(share.number()).to_string(),
+                Ok(share) => roster.name(share.number() - 1).to_string(),
                 Err(_) => "a former operator".to_owned(),
             },
             Holder::File => "file".to_owned(),
@@ -176,12 +180,12 @@ impl Holder {
 
     /// Returns a warning to show to this node's operator. The warning says who has exit signatures for `validator_count` validators (an
     /// operator, exported files or the other nodes), and how the signatures could be used.
-    fn sentence(self, lock: &Lock, validator_count: usize) -> String {
+    fn sentence(self, lock: &Lock, roster: &Roster, validator_count: usize) -> String {
         let validators = count(validator_count, "validator");
         match self {
             Holder::Operator(_) => format!(
                 "{} holds exit files for {validators}. Anyone with an exit file can exit that validator at any time",
-                self.name(lock)
+                self.name(lock, roster)
             ),
             Holder::File => format!(
                 "partial exits for {validators} have been saved to files. Partial exits from enough operators combine into a full exit"

@@ -1,14 +1,31 @@
 //! Human-readable descriptions of suggested cluster changes, shared by the log, the dashboard and the commands.
 
-use cluster::OperatorName;
+use cluster::Roster;
 use cluster::words::count;
 
 use crate::content::Content;
 use crate::entry::{Entry, State};
 
 impl Content {
+    /// Returns what the change does, without counts or names, such as "exit validators".
+    pub fn action(&self) -> &'static str {
+        match self {
+            Content::Fees { .. } => "change the fee recipient or gas limit",
+            Content::Exit { .. } => "exit validators",
+            Content::ExitFiles { .. } => "create exit files for the author",
+            Content::Builders(_) => "set the builder list",
+            Content::Validators(_) => "add validators",
+            Content::ImportValidators(_) => "import existing validators",
+            Content::RemoveValidators(_) => "remove validators",
+            Content::NewShares => "reshare the keys",
+            Content::ReplaceOperator { .. } => "replace an operator",
+            Content::AddOperators(_) => "add operators",
+            Content::RemoveOperators { .. } => "remove operators",
+        }
+    }
+
     /// Returns a short description of this cluster change for operators, such as "exit 2 validators".
-    pub fn title(&self) -> String {
+    pub fn title(&self, roster: &Roster) -> String {
         let validators = count(self.validator_positions().len(), "validator");
         match self {
             Content::Fees { .. } => format!("change the fee recipient or gas limit of {validators}"),
@@ -25,11 +42,11 @@ impl Content {
             }
             Content::RemoveValidators(positions) => format!("remove {}", count(positions.len(), "validator")),
             Content::NewShares => "reshare the validator keys".to_owned(),
-            Content::ReplaceOperator { leaving, .. } => format!("replace {}", OperatorName::at(*leaving)),
+            Content::ReplaceOperator { leaving, .. } => format!("replace {}", roster.name(*leaving)),
             Content::AddOperators(joining) => format!("add {}", count(joining.len(), "operator")),
             Content::RemoveOperators { leaving, .. } => {
                 let names: Vec<String> =
-                    leaving.iter().map(|position| OperatorName::at(*position).to_string()).collect();
+                    leaving.iter().map(|position| roster.name(*position).to_string()).collect();
                 format!("remove {}", names.join(" and "))
             }
         }

@@ -326,6 +326,11 @@ impl Host {
         self.0.peer_map.others().map(|peer| self.0.metrics.read(self.peer_name(peer))).collect()
     }
 
+    /// Whether a peer has connected to this node's port from another network.
+    pub fn is_reached_from_outside(&self) -> bool {
+        self.0.metrics.reachability.get() == 1
+    }
+
     /// Returns the listen addresses, with the ports that were actually bound.
     pub fn listening(&self) -> &[Multiaddr] {
         &self.0.carrier.listening
@@ -339,6 +344,10 @@ impl Host {
     /// Returns a peer's label for the log: its operator number, its nickname and its name in metrics.
     pub fn operator(&self, peer: PeerIndex) -> String {
         self.0.peer_map.operator(peer)
+    }
+
+    pub fn roster(&self) -> cluster::Roster {
+        self.0.peer_map.roster()
     }
 
     /// Returns the log label of the peer with this base58 libp2p peer ID, or `None` if it is not in the cluster.

@@ -1,6 +1,7 @@
 //! Prometheus metrics for the P2P network. Those that Charon also has keep Charon's names, so that the same Grafana dashboards work for
 //! both.
 
+use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -104,8 +105,8 @@ pub struct PeerReading {
     pub clock_offset_s: f64,
     /// The total round-trip time of all successful pings in seconds, and their count.
     pub round_trips: (f64, u64),
-    /// The round trip of the latest successful ping.
-    pub last_round_trip: Option<Duration>,
+    /// The shortest of the last three pings. A single one may have met a busy node, and the next may be a minute away.
+    pub round_trip: Option<Duration>,
     /// How many times a ping or a message has shown that the peer is alive. It grows about once a second, except in a pause.
     pub signs_of_life: u64,
     /// Whether the peer is in an announced pause between two statuses.
@@ -133,9 +134,9 @@ pub(crate) struct Metrics {
     pub(crate) ping_success: Family<Peer, Gauge>,
     /// The latest round-trip time per peer. This metric and `signs_of_life` are for internal use: they are not in the Prometheus registry,
     /// so they are not exported.
-    last_ping_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
     pub(crate) signs_of_life: Family<Peer, Counter>,
     pub(crate) pause_ends: Family<Peer, parking_lot::Mutex<Option<tokio::time::Instant>>>,
+    recent_pings: Family<Peer, parking_lot::Mutex<VecDeque<Duration>>>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,
     pub(crate) lost: Family<Loss, Counter>,
     pub(crate) faults: Family<FaultKind, Counter>,
@@ -174,9 +175,9 @@ impl Metrics {
             ping_seconds: Family::new_with_constructor(round_trip_histogram),
             ping_totals: Family::default(),
             ping_success: Family::default(),
-            last_ping_seconds: Family::default(),
             signs_of_life: Family::default(),
             pause_ends: Family::default(),
+            recent_pings: Family::default(),
             send_seconds: Family::new_with_constructor(send_histogram),
             lost: Family::default(),
             faults: Family::default(),
@@ -243,10 +244,14 @@ impl Metrics {
     pub(crate) fn pinged(&self, peer: &Peer, round_trip: Duration) {
         self.ping_success.get_or_create(peer).set(1);
         self.ping_seconds.get_or_create(peer).observe(round_trip.as_secs_f64());
-        self.last_ping_seconds.get_or_create(peer).set(round_trip.as_secs_f64());
         let (seconds, count) = &*self.ping_totals.get_or_create(peer);
         seconds.inc_by(round_trip.as_secs_f64());
         count.inc();
+
+        let recent = self.recent_pings.get_or_create(peer);
+        let mut recent = recent.lock();
+        recent.push_front(round_trip);
+        recent.truncate(3);
     }
 
     pub(crate) fn read(&self, peer: &str) -> PeerReading {
@@ -255,10 +260,7 @@ impl Metrics {
             responds_to_pings: self.ping_success.get(&peer).is_some_and(|success| success.get() == 1),
             clock_offset_s: self.peer_info.clock_offset.get(&peer).map_or(0.0, |offset| offset.get()),
             round_trips: self.ping_totals.get(&peer).map_or((0.0, 0), |sums| (sums.0.get(), sums.1.get())),
-            last_round_trip: self
-                .last_ping_seconds
-                .get(&peer)
-                .map(|seconds| Duration::from_secs_f64(seconds.get())),
+            round_trip: self.recent_pings.get(&peer).and_then(|pings| pings.lock().iter().min().copied()),
             signs_of_life: self.signs_of_life.get(&peer).map_or(0, |count| count.get()),
             is_pausing: self
                 .pause_ends

@@ -103,8 +103,19 @@ impl PeerMap {
     /// Returns a label that identifies a peer to a human reader, such as `operator 2 (Zoë, iron-horse)`. In this example, `Zoë` is the
     /// nickname that the peer reported, and `iron-horse` is the name that metrics use for the peer.
     pub(crate) fn operator(&self, peer: PeerIndex) -> String {
+        self.operator_name(peer).to_string()
+    }
+
+    pub(crate) fn roster(&self) -> cluster::Roster {
+        (0..=u8::MAX)
+            .take(self.others().count() + 1)
+            .map(|peer| self.operator_name(PeerIndex(peer)))
+            .collect()
+    }
+
+    fn operator_name(&self, peer: PeerIndex) -> OperatorName {
         let nickname = self.nicknames.lock().get(&peer).cloned().unwrap_or_default();
-        OperatorName::at(peer.0).nickname(&nickname).peer_name(self.name(peer)).to_string()
+        OperatorName::at(peer.0).nickname(&nickname).peer_name(self.name(peer))
     }
 
     /// The name of a peer; empty for an unknown index.

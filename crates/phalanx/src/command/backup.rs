@@ -1,6 +1,6 @@
 //! `phalanx backup` writes a node's key shares and configuration to a backup file. `phalanx restore` recreates the node from such a file.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;

@@ -172,7 +172,12 @@ impl ProgressDisplay {
     }
 
     pub(super) fn show(&mut self, progress: Progress) {
-        let text = in_words(&progress);
+        let mut text = in_words(&progress);
+        if matches!(progress, Progress::FeesInDoubt(_) | Progress::GaveUp { .. }) {
+            crate::json::add_warning(&text);
+            text.insert_str(0, "warning: ");
+        }
+
         match (&self.bar, progress) {
             (Some(bar), Progress::Waiting { stage, .. }) => {
                 bar.set_position(stage.step());
@@ -207,15 +212,15 @@ fn in_words(progress: &Progress) -> String {
             utc_time(*until)
         ),
         Progress::Refused { peer, why } => format!("{peer} rejected this node: {why}"),
-        Progress::FeesInDoubt(warning) => format!("warning: {warning}"),
+        Progress::FeesInDoubt(warning) => warning.clone(),
         Progress::LeftEarly => {
             "this node has finished, but others may not have. If another operator is still waiting, run the same command again".to_owned()
         }
         Progress::GaveUp { peer, why, is_finished: true } => {
-            format!("warning: {peer} aborted the key ceremony: {why}. Send them this node's cluster lock to use with --finished-lock-file")
+            format!("{peer} aborted the key ceremony: {why}. Send them this node's cluster lock to use with --finished-lock-file")
         }
         Progress::GaveUp { peer, why, is_finished: false } => format!(
-            "warning: {peer} aborted the key ceremony: {why}. This node has already signed and will keep going, because another \
+            "{peer} aborted the key ceremony: {why}. This node has already signed and will keep going, because another \
              operator may have the finished cluster lock. If nobody has it, all operators should stop, delete their ceremony journals \
              and start over"
         ),

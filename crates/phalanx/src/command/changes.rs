@@ -15,7 +15,6 @@ pub(super) mod fee_table;
 mod import;
 mod invite;
 mod list;
-pub(super) mod nicknames;
 mod outcome;
 mod pending_changes;
 mod removal;

@@ -110,10 +110,19 @@ fn json(findings: &[Finding], warnings: &[String]) -> serde_json::Result<String>
         subject: &'a str,
         verdict: Level,
         text: &'a str,
+        /// The end of `text` that says what to do.
+        #[serde(skip_serializing_if = "str::is_empty")]
+        step: &'a str,
     }
 
-    let entries = findings.iter().map(|it| Entry { subject: &it.title, verdict: it.level, text: &it.help });
-    let warnings = warnings.iter().map(|text| Entry { subject: "settings", verdict: Level::Poor, text });
+    let entries = findings.iter().map(|it| Entry {
+        subject: &it.title,
+        verdict: it.level,
+        text: &it.help,
+        step: &it.step,
+    });
+    let warnings =
+        warnings.iter().map(|text| Entry { subject: "settings", verdict: Level::Poor, text, step: "" });
     serde_json::to_string_pretty(&warnings.chain(entries).collect::<Vec<_>>())
 }
 

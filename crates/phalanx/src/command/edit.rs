@@ -72,10 +72,16 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         if let Some(tolerance) = setup::suggestion::new_tolerance(&lock.definition, plan.new_definition()) {
             eprintln!("{tolerance}");
         }
-        for warning in super::changes::whole_keys(&lock.definition, plan.new_definition()) {
+        for warning in
+            super::changes::whole_keys(&lock.definition, plan.new_definition(), &cluster::Roster::default())
+        {
             eprintln!("warning: {warning}");
         }
-        terminal::warn(super::exit::record::read(&common.node).in_words(lock, |_| true));
+        terminal::warn(super::exit::record::read(&common.node).in_words(
+            lock,
+            &cluster::Roster::default(),
+            |_| true,
+        ));
     }
     let old = common.node.data();
     let new = DataDirectory::at(&common.output_dir);

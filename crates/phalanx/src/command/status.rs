@@ -34,10 +34,14 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let runtime = runtime()?;
     let json: serde_json::Value = match runtime.block_on(setup::monitoring::fetch_status(address)) {
         Ok(json) => json,
-        Err(error) => match runtime.block_on(setup::monitoring::fetch_title(address)) {
-            Some(title) => return waiting(&title, arguments.json),
-            None => return Err(known_cause.map_or_else(|| error.into(), anyhow::Error::msg)),
-        },
+        Err(error) => {
+            if matches!(error, setup::monitoring::Error::Waiting { .. })
+                && let Some(title) = runtime.block_on(setup::monitoring::fetch_title(address))
+            {
+                return waiting(&title, arguments.json);
+            }
+            return Err(known_cause.map_or_else(|| error.into(), anyhow::Error::msg));
+        }
     };
     let status = NodeStatus::deserialize(&json)
         .map_err(|error| setup::monitoring::Error::NoStatus { address, why: error.to_string() })?;

@@ -18,7 +18,7 @@ mod place;
 mod role;
 mod set_up;
 mod text;
-pub(super) mod until;
+pub(crate) mod until;
 
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;

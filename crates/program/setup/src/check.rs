@@ -12,7 +12,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cluster::Lock;
-use diagnosis::Readiness;
 use diagnosis::probes::member::{Confinement, Ledger, Member};
 use diagnosis::probes::running_node::RunningNode;
 use diagnosis::probes::validators::Validators;
@@ -27,7 +26,7 @@ use store::permissions::SecretFiles;
 use url::Url;
 
 use crate::gloas::test_execution_client;
-use crate::monitoring::{fetch_status, fetch_title, metrics};
+use crate::monitoring::{self, fetch_status, fetch_title};
 
 /// The part of a node's configuration that `phalanx check` examines.
 ///
@@ -162,21 +161,17 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
     }
 }
 
-/// Fetches the running node's metrics and status. Returns `None` if nothing responds at the monitoring address, or if another node does.
+/// Fetches the running node's status. Returns `None` if nothing responds at the monitoring address, or if another node does.
 async fn query_running_node(config: &Config, membership: &Membership) -> Option<RunningNode> {
     let address = config.monitoring_address;
     let names = peers::names(&membership.lock.operators().ok()?, &config.peer_names);
-    let metrics = metrics::fetch(address, names.get(usize::from(membership.me.0))?).await?;
+    let own_name = names.get(usize::from(membership.me.0))?;
 
-    let mut node = RunningNode {
-        status: fetch_status(address).await.unwrap_or_default(),
-        metrics,
-        starting_title: None,
-    };
-    if node.is(Readiness::SharesPending) {
-        node.starting_title = fetch_title(address).await;
+    match fetch_status::<diagnosis::NodeStatus>(address).await {
+        Ok(status) if status.node.name == *own_name => Some(RunningNode { status, starting_title: None }),
+        Err(monitoring::Error::Waiting { .. }) => Some(RunningNode::waiting(fetch_title(address).await)),
+        _ => None,
     }
-    Some(node)
 }
 
 fn try_ledger(config: &Config, lock: &Lock, spec: Option<&Spec>) -> Ledger {

@@ -1,7 +1,5 @@
 //! The client that commands use to query a running node's monitoring endpoint.
 
-pub(crate) mod metrics;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -72,8 +70,8 @@ pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -
 /// Fetches the status headline ("Starting: ...") that the node at `address` serves while it waits for the first epoch in which its new key
 /// shares may sign. Returns `None` if the node is unreachable or is not waiting.
 pub async fn fetch_title(address: SocketAddr) -> Option<String> {
-    let title = String::from_utf8(web::get_at(address, STARTING_PATH, 256).await.ok()?.to_vec()).ok()?;
-    if title.starts_with("Starting: ") { Some(title) } else { None }
+    let title = web::get_at(address, STARTING_PATH, 256).await.ok()?;
+    Some(cluster::text::shown(str::from_utf8(&title).ok()?))
 }
 
 /// Fetches a running node's voluntary exits that are not on chain yet, whether or not enough operators have signed them.

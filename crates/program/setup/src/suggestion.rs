@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use cluster::builders::{Builder, BuilderList};
 use cluster::words::{count, eth};
-use cluster::{Definition, Lock, OperatorName, ValidatorAddresses, shown_address};
+use cluster::{Definition, Lock, OperatorName, Roster, ValidatorAddresses, shown_address};
 use diagnosis::lido;
 use diagnosis::tolerance::tolerance_of;
 use qbft::PeerIndex;
@@ -23,6 +23,8 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
     let mut lines = Vec::new();
     let mut warnings = Vec::new();
     let chain = lock.definition.fork_version;
+    // The node keeps this text, and nicknames can change.
+    let roster = &Roster::default();
     match content {
         Content::Fees { groups, .. } => {
             for group in groups {
@@ -91,7 +93,7 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                     shown_address(validator.fee_recipient)
                 )
             }));
-            warnings.push(knows_full_keys(import));
+            warnings.push(knows_full_keys(import, roster));
             warnings.extend(burn::validator_warnings(chain, &imported_addresses(import)));
         }
         Content::RemoveValidators(positions) => {
@@ -109,8 +111,8 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
         | Content::RemoveOperators { .. } => {
             lines.push("all nodes will get new key shares".to_owned());
             if let Ok(Some(after)) = content.new_definition(lock) {
-                lines.extend(operators(lock, content, &after));
-                warnings.extend(whole_keys(&lock.definition, &after));
+                lines.extend(operators(lock, content, &after, roster));
+                warnings.extend(whole_keys(&lock.definition, &after, roster));
                 warnings.extend(lost_margin(&lock.definition, &after));
             }
         }
@@ -141,11 +143,11 @@ pub fn imported_addresses(import: &Import) -> Vec<ValidatorAddresses> {
 }
 
 /// Returns the warning that the cluster cannot protect imported validators from the operator who splits their keys.
-pub fn knows_full_keys(import: &Import) -> String {
+pub fn knows_full_keys(import: &Import, roster: &Roster) -> String {
     format!(
         "{} KNOWS THE FULL KEYS of these validators, and can exit them or get them slashed without the cluster. A slashing stops all of \
          the cluster's validators until the operators resume them",
-        OperatorName::at(import.dealer)
+        roster.name(import.dealer)
     )
 }
 
@@ -219,13 +221,14 @@ pub fn cost_of_trust(builder: &Builder) -> Option<String> {
 
 /// Describes which operators leave and join in the suggested cluster change `content`, and the effect on the signing threshold. `lock` is
 /// the current cluster lock, and `after` is the cluster definition after the change.
-pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
+pub fn operators(lock: &Lock, content: &Content, after: &Definition, roster: &Roster) -> Vec<String> {
     let before = &lock.definition;
     let mut lines = Vec::new();
     let peer_names = net::peers::names(&before.nodes().unwrap_or_default(), &[]);
     let mut next = 0_u8;
     for (position, peer_name) in (0..=u8::MAX).zip(&peer_names) {
-        let name = OperatorName::at(position).peer_name(peer_name);
+        let name = roster.name(position);
+        let name = if name.chosen_name().is_some() { name } else { name.peer_name(peer_name) };
         if content.removes(PeerIndex(position)) {
             lines.push(format!("{name} leaves the cluster"));
             next += u8::from(matches!(content, Content::ReplaceOperator { .. }));
@@ -324,7 +327,7 @@ pub fn restarts_below_threshold(lock: &Lock, content: &Content) -> Option<String
 /// - The departing operators hold enough old key shares to meet the old threshold.
 /// - The threshold rises from 1. Each old share is a full key, so every previous operator may still have the keys, including those who
 ///   stay.
-pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
+pub fn whole_keys(before: &Definition, after: &Definition, roster: &Roster) -> Vec<String> {
     let old = before.nodes().unwrap_or_default();
     let new = after.nodes().unwrap_or_default();
     let stays =
@@ -335,7 +338,7 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     if after.threshold == 1 && before.threshold > 1 {
         warnings.push(format!(
             "after this change, {} alone will hold the FULL KEYS of all validators, and can get them slashed or exit them",
-            names(&staying)
+            names(&staying, roster)
         ));
     }
     let keepers = match before.threshold {
@@ -345,15 +348,15 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     if keepers.len() as u64 >= before.threshold {
         warnings.push(format!(
             "the old key shares held by {}, including those in backups, can still be combined into the FULL KEYS of all validators. Nobody can verify that those shares have been destroyed, so the risk remains until the validators exit",
-            names(&keepers)
+            names(&keepers, roster)
         ));
     }
     warnings
 }
 
 /// Formats the operators as a list for use in a sentence.
-pub fn names(operators: &BTreeSet<PeerIndex>) -> String {
-    listed(&operators.iter().map(|operator| OperatorName::at(operator.0)).collect::<Vec<_>>())
+pub fn names(operators: &BTreeSet<PeerIndex>, roster: &Roster) -> String {
+    listed(&roster.names(operators.iter().map(|operator| operator.0.into())))
 }
 
 #[cfg(test)]

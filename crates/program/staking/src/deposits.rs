@@ -22,6 +22,7 @@ pub struct ClusterView {
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
+    pub roster: cluster::Roster,
     /// The health of each entry in `peers`, as assessed by the queried node.
     diagnosed: Vec<status::NodeState>,
 }
@@ -43,6 +44,7 @@ impl ClusterView {
             genesis_time: status.genesis_time,
             slot_ms: NonZeroU64::new(status.slot_ms)?,
             slots_per_epoch: NonZeroU64::new(status.slots_per_epoch),
+            roster: status.roster(),
             peers: status.peers,
             diagnosed: status.verdict.nodes.iter().map(|node| node.state).collect(),
         })
@@ -88,7 +90,7 @@ impl ClusterView {
         let now = Epoch(self.present().0 / slots_per_epoch);
         let last = positions.clone().map(|at| own_turn(PeerIndex(at), self.peers.len(), now)).max()?;
         let ms = last.0.saturating_mul(slots_per_epoch.get()).saturating_mul(self.slot_ms.get());
-        Some((positions.map(OperatorName::at).collect(), self.genesis_time.saturating_add(ms / 1_000)))
+        Some((self.roster.names(positions.map(usize::from)), self.genesis_time.saturating_add(ms / 1_000)))
     }
 
     /// Returns operators by whether their node reports a backup of its key shares for the cluster lock `lock`. `reported` selects the
@@ -102,7 +104,7 @@ impl ClusterView {
             let has_backup = if peer.lock_hash == Some(lock.lock_hash) { peer.has_backup } else { None };
             has_backup == reported
         };
-        self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
+        self.roster.names(self.peers.iter().enumerate().filter(fits).map(|(position, _)| position))
     }
 
     /// Returns what each beacon node reports about the cluster's validators and their deposits, along with any errors. Each node is queried

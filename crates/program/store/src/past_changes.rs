@@ -77,7 +77,7 @@ impl ChangeRecord {
         ChangeRecord {
             id: entry.id.hex(),
             lock_hash,
-            title: entry.content().title(),
+            title: entry.content().title(&cluster::Roster::default()),
             values: first_values(entry.content()),
             state: match entry.state(now) {
                 State::Open => ChangeState::Open,

@@ -1,6 +1,7 @@
 //! What the peers have reported about themselves.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use duty::Time;
 use eth::{Epoch, Root, Slot};
@@ -24,7 +25,7 @@ pub struct PeerReports(BTreeMap<PeerIndex, (PeerReport, Details)>);
 #[derive(Debug)]
 struct Details {
     nickname: String,
-    program: String,
+    program: Program,
     sole_relays: Vec<u8>,
     shutdown: Option<Shutdown>,
     /// When the peer's process started, in Unix nanoseconds by the peer's own clock.
@@ -64,6 +65,7 @@ pub(crate) struct PeerReport {
     /// stops warning about the peer's signing failures up to and including that slot.
     pub(crate) repaired_slot: Option<Slot>,
     pub(crate) moves_validators: bool,
+    pub(crate) builder_api: bool,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
 }
@@ -91,12 +93,13 @@ impl PeerReports {
             gloas_gaps: GapKinds(info.gloas_gaps),
             repaired_slot: info.repaired_slot.map(Slot),
             moves_validators: info.moves_validators,
+            builder_api: info.builder_api,
             started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };
         let program = match info.client.as_str() {
-            "phalanx" => program("Phalanx", &info.release, &info.git_hash),
-            "" | "charon" => program("Charon", &info.version, &info.git_hash),
-            other => program(other, "", &info.git_hash),
+            "phalanx" => Program::new("Phalanx", &info.release, &info.git_hash),
+            "" | "charon" => Program::new("Charon", &info.version, &info.git_hash),
+            other => Program::new(other, "", &info.git_hash),
         };
         let details = Details {
             nickname: info.nickname.clone(),
@@ -137,13 +140,13 @@ impl PeerReports {
     }
 
     /// The program that the peer says it runs, with its version.
-    pub(crate) fn program(&self, peer: PeerIndex) -> Option<String> {
-        self.0.get(&peer).map(|(_, names)| names.program.clone())
+    pub(crate) fn program(&self, peer: PeerIndex) -> Option<&Program> {
+        self.0.get(&peer).map(|(_, names)| &names.program)
     }
 
     /// Whether the peer says that it runs Charon.
     pub(crate) fn runs_charon(&self, peer: PeerIndex) -> bool {
-        self.program(peer).is_some_and(|program| program.starts_with("Charon"))
+        self.program(peer).is_some_and(|program| program.name == "Charon")
     }
 
     /// Whether the peer has reported that it cannot do its duties.
@@ -157,14 +160,42 @@ impl PeerReports {
     }
 }
 
-/// Formats a peer's software as in `Phalanx 0.8.0 (0123abc)`. The peer controls these strings, so they are truncated and reduced to the
-/// characters that occur in versions.
-pub(crate) fn program(name: &str, version: &str, commit: &str) -> String {
-    let is_kept = |character: &char| character.is_ascii_alphanumeric() || ".-+".contains(*character);
-    let [name, version, commit] =
-        [name, version, commit].map(|text| text.chars().filter(is_kept).take(24).collect::<String>());
-    let commit = if commit.is_empty() || commit == "unknown" { String::new() } else { format!("({commit})") };
-    [name, version, commit].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
+/// A node's software, displayed as `Phalanx 0.8.0 (0123abc)`.
+#[derive(Clone, Debug)]
+pub(crate) struct Program {
+    name: String,
+    version: String,
+    commit: String,
+}
+
+impl Program {
+    /// The peer controls these strings, so they are truncated and reduced to the characters that occur in versions.
+    pub(crate) fn new(name: &str, version: &str, commit: &str) -> Program {
+        let is_kept = |character: &char| character.is_ascii_alphanumeric() || ".-+".contains(*character);
+        let [name, version, commit] =
+            [name, version, commit].map(|text| text.chars().filter(is_kept).take(24).collect());
+        Program { name, version, commit }
+    }
+
+    /// Returns `0.8.0` for Phalanx. Other programs keep their name.
+    pub(crate) fn short_version(&self) -> String {
+        if self.name == "Phalanx" && !self.version.is_empty() {
+            return self.version.clone();
+        }
+        joined(&[&self.name, &self.version])
+    }
+}
+
+impl fmt::Display for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_known = !self.commit.is_empty() && self.commit != "unknown";
+        let commit = if is_known { format!("({})", self.commit) } else { String::new() };
+        f.write_str(&joined(&[&self.name, &self.version, &commit]))
+    }
+}
+
+fn joined(parts: &[&str]) -> String {
+    Vec::from_iter(parts.iter().copied().filter(|part| !part.is_empty())).join(" ")
 }
 
 #[cfg(test)]
@@ -198,8 +229,8 @@ mod tests {
 
     #[test]
     fn a_program_is_named_with_what_is_known_of_its_version_and_nothing_else() {
-        assert_eq!(program("Phalanx", "0.8.0", "0123abc"), "Phalanx 0.8.0 (0123abc)");
-        assert_eq!(program("Phalanx", "", "unknown"), "Phalanx");
-        assert_eq!(program("Charon", "v1\n<b>\u{1b} ok", ""), "Charon v1bok");
+        assert_eq!(Program::new("Phalanx", "0.8.0", "0123abc").to_string(), "Phalanx 0.8.0 (0123abc)");
+        assert_eq!(Program::new("Phalanx", "", "unknown").to_string(), "Phalanx");
+        assert_eq!(Program::new("Charon", "v1\n<b>\u{1b} ok", "").to_string(), "Charon v1bok");
     }
 }

@@ -92,7 +92,7 @@ impl Builders {
 
     fn setting(&self, node: Option<&RunningNode>) -> Finding {
         const TITLE: &str = "builders";
-        if node.is_some_and(|node| node.metrics.builder_settings.contains(&!self.is_on)) {
+        if node.is_some_and(|node| node.others().any(|peer| peer.builder_api == Some(!self.is_on))) {
             return Finding::probed(
                 TITLE,
                 Level::Poor,

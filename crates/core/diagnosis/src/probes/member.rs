@@ -155,7 +155,7 @@ impl Member {
     /// If the node is running, its reported sandbox status takes precedence over the test that `phalanx check` runs itself. A node that
     /// runs as a service may have a different system call filter than the `phalanx check` process.
     fn confinement(&self) -> Finding {
-        let is_confined = self.running_node.as_ref().and_then(|node| node.metrics.is_confined);
+        let is_confined = self.running_node.as_ref().and_then(|node| node.status.node.is_confined);
         let (level, text) = match (is_confined, &self.confinement) {
             (Some(true) | None, Confinement::Confined { is_as_root: true }) => (
                 Level::Poor,

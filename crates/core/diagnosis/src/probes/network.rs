@@ -56,7 +56,7 @@ impl Port {
     /// Returns the finding for the P2P port. Only an inbound connection from a peer proves that the port is reachable.
     pub(super) fn finding(&self, node: Option<&RunningNode>) -> Finding {
         const TITLE: &str = "port";
-        if node.is_some_and(|node| node.metrics.is_reached_from_outside) {
+        if node.is_some_and(|node| node.status.node.is_reached_from_outside) {
             return Finding::probed(TITLE, Level::Good, "reachable: a peer has connected from outside");
         }
         if node.is_some_and(RunningNode::has_all_peers) {

@@ -1,25 +1,22 @@
-//! The results that `phalanx check` derives from a running node's status and metrics. The command cannot query the peers directly, because
+//! The results that `phalanx check` derives from a running node's status. The command cannot query the peers directly, because
 //! they would mistake it for a second node with the same key.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::OperatorName;
 use eth::Slot;
 
 use crate::readiness::Readiness;
-use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Subject, Topic};
+use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Peer, Subject, Topic};
 
 /// What the running node reports about itself to `phalanx check`.
 #[derive(Default)]
 pub struct RunningNode {
     /// The node's `/status.json`, which also feeds its dashboard. Empty while the node is waiting for a beacon node.
     pub status: NodeStatus,
-    /// Details that are only available from the node's metrics, such as whether its networking code is sandboxed.
-    pub metrics: NodeMetrics,
     /// The node's one-line status ("Starting: ...") while it waits for the first epoch in which its new key shares may sign. `None` at
     /// other times.
     ///
@@ -27,40 +24,19 @@ pub struct RunningNode {
     pub starting_title: Option<String>,
 }
 
-/// Facts about a running node and its peers, read from the node's metrics, which every release serves. Metrics identify nodes by name.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct NodeMetrics {
-    /// The numeric code of the node's [`Readiness`]. A later release may report codes that this one does not know.
-    pub readiness: Option<i64>,
-    /// Whether a peer has reached the node's port from outside.
-    pub is_reached_from_outside: bool,
-    /// Whether the node's networking runs in a sandboxed process, separate from the process that holds the key shares. `None` if the node's
-    /// release has no sandbox.
-    pub is_confined: Option<bool>,
-    /// The results of the pings to each peer.
-    pub pings: BTreeMap<String, Pings>,
-    /// Whether `--builder-api` is on, with one entry for each cluster node whose setting the running node knows. The list does not record
-    /// which node an entry belongs to.
-    pub builder_settings: Vec<bool>,
-    /// The peers that support only Charon's protocol. `None` if the node itself supports only that protocol.
-    pub old_peers: Option<Vec<String>>,
-    /// The names of the cluster nodes that run with `--full-blocks`, because their validator clients cannot sign blinded blocks.
-    pub full_block_nodes: Vec<String>,
-}
-
-/// The results of the pings to one peer.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Pings {
-    /// Whether the peer responded to the latest ping.
-    pub is_responding: bool,
-    /// The mean round-trip time, if the peer has ever responded.
-    pub round_trip: Option<Duration>,
-}
-
 impl RunningNode {
+    /// A node that serves no status yet. It waits for its key shares if it has a `starting_title`, and otherwise for a beacon node.
+    pub fn waiting(starting_title: Option<String>) -> RunningNode {
+        let readiness =
+            if starting_title.is_some() { Readiness::SharesPending } else { Readiness::BeaconNodeDown };
+        let mut status = NodeStatus::default();
+        status.ready.code = readiness as i64;
+        RunningNode { status, starting_title }
+    }
+
     /// Returns true if the node reports the given readiness state.
     pub fn is(&self, readiness: Readiness) -> bool {
-        self.metrics.readiness == Some(readiness as i64)
+        self.status.ready.code == readiness as i64
     }
 
     /// Returns the display name of the operator who runs the node called `name`, or `None` if the status does not list that node. The
@@ -70,9 +46,9 @@ impl RunningNode {
         Some(peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(name).to_string()))
     }
 
-    /// Returns the mean round-trip time to a peer, if it is responding to pings.
+    /// Returns the round-trip time to a peer, if it is responding to pings.
     pub fn round_trip(&self, peer: &str) -> Option<Duration> {
-        self.metrics.pings.get(peer).filter(|pings| pings.is_responding)?.round_trip
+        self.others().find(|other| other.name == peer)?.ping_ms.map(Duration::from_millis)
     }
 
     /// Returns a failure for `phalanx check` to show if the node is still waiting at startup, for a beacon node or for its key shares to
@@ -89,30 +65,31 @@ impl RunningNode {
     }
 
     pub(super) fn has_a_peer(&self) -> bool {
-        self.metrics.pings.values().any(|pings| pings.is_responding)
+        self.others().any(|peer| peer.ping_ms.is_some())
     }
 
     pub(super) fn has_all_peers(&self) -> bool {
-        self.has_a_peer() && self.metrics.pings.values().all(|pings| pings.is_responding)
+        self.has_a_peer() && self.others().all(|peer| peer.ping_ms.is_some())
     }
 
-    /// Returns the display names of the nodes that do not support Phalanx's faster consensus protocol, because they run Charon or an old
-    /// Phalanx release. Any such node forces the whole cluster to use Charon's protocol.
+    /// Returns the display names of the nodes that do not support Phalanx's faster consensus protocol, because they run Charon. Any
+    /// such node forces the whole cluster to use Charon's protocol.
     pub(super) fn old_nodes(&self) -> Vec<String> {
-        match &self.metrics.old_peers {
-            Some(names) => self.operators(names),
-            None => vec!["this node".to_owned()],
-        }
+        self.operators(self.status.protocol.iter().flat_map(|protocol| &protocol.old_peers))
     }
 
     /// Returns the display names of the operators whose nodes run with `--full-blocks`, because their validator clients cannot sign blinded
     /// blocks.
     pub(super) fn full_block_nodes(&self) -> Vec<String> {
-        self.operators(&self.metrics.full_block_nodes)
+        self.operators(self.status.protocol.iter().flat_map(|protocol| &protocol.full_block_nodes))
     }
 
-    fn operators(&self, names: &[String]) -> Vec<String> {
-        names.iter().map(|name| self.operator(name).unwrap_or_else(|| name.clone())).collect()
+    pub(super) fn others(&self) -> impl Iterator<Item = &Peer> {
+        self.status.peers.iter().filter(|peer| !peer.is_me)
+    }
+
+    fn operators<'a>(&self, names: impl Iterator<Item = &'a String>) -> Vec<String> {
+        names.map(|name| self.operator(name).unwrap_or_else(|| name.clone())).collect()
     }
 
     fn own_beacon_nodes(&self) -> impl Iterator<Item = &OwnBeaconNode> {
@@ -174,7 +151,7 @@ impl RunningNode {
     }
 
     /// Converts the running node's own diagnosis into results for `phalanx check`. Its problems are warnings at most, unless the node says
-    /// that it cannot do its duties. Returns an empty list if the node's release is too old to say whether it can.
+    /// that it cannot do its duties.
     ///
     /// `failing` names the beacon nodes whose failure `phalanx check` has already detected itself. Results about those are marked so that
     /// the same failure is not shown twice.

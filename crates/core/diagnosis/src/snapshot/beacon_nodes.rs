@@ -25,7 +25,8 @@ impl BeaconNodes {
                 words::endpoint(&EndpointReport { condition, ..*endpoint })
             };
             let endpoints = report.iter().flat_map(|report| &report.endpoints);
-            OperatorClients { name: name.clone(), clients: endpoints.map(describe).collect() }
+            let main_clients = endpoints.clone().next().map(|endpoint| words::clients(endpoint.clients));
+            OperatorClients { name: name.clone(), clients: endpoints.map(describe).collect(), main_clients }
         };
 
         // The sides stay, in case that beacon node has lost its peers by rejecting an invalid block.

@@ -200,22 +200,41 @@ impl Subject {
         names.into_iter().find(|(subject, _)| *subject == self).map_or("unknown", |(_, name)| name)
     }
 
-    fn position(self) -> Option<usize> {
+    pub fn party(self) -> Option<Party> {
         match self {
             Subject::Peer(position)
             | Subject::PeerSigning(position)
-            | Subject::BeaconNode(position)
+            | Subject::Unsigned(position)
+            | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position)) => {
+                Some(Party::Operator(position))
+            }
+            Subject::BeaconNode(position)
             | Subject::Building(position)
             | Subject::Publishing(position)
-            | Subject::Unsigned(position)
-            | Subject::Degradation(Degradation::Events(position) | Degradation::FeeRecipients(position))
-            | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position))
-            | Subject::Risk(Risk::RemoteSigner(position) | Risk::AlertUndelivered(position)) => {
-                Some(position)
+            | Subject::Degradation(Degradation::Events(position) | Degradation::FeeRecipients(position)) => {
+                Some(Party::BeaconNode(position))
+            }
+            Subject::Risk(Risk::RemoteSigner(position) | Risk::AlertUndelivered(position)) => {
+                Some(Party::Endpoint(position))
             }
             _ => None,
         }
     }
+
+    fn position(self) -> Option<usize> {
+        let (Party::Operator(position) | Party::BeaconNode(position) | Party::Endpoint(position)) =
+            self.party()?;
+        Some(position)
+    }
+}
+
+/// Whom a finding is about, by position in the lock or in this node's settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Party {
+    Operator(usize),
+    BeaconNode(usize),
+    /// A remote signer or an alert receiver.
+    Endpoint(usize),
 }
 
 impl From<Subject> for String {

@@ -89,7 +89,7 @@ fn each_cause_of_a_loss_under_gloas_is_reported_from_the_day_on_which_the_fork_i
     assert_eq!(verdict.to_do().filter(|finding| finding.key == Subject::Gloas).count(), GLOAS_CAUSES.len());
     assert_eq!(
         verdict.title,
-        format!("The cluster may lose fees after the Gloas fork at {}", utc_time(FORK_S))
+        format!("The cluster may lose fees after the Gloas fork at {}", cluster::utc_time(FORK_S))
     );
     with_all.now = FORK_S;
     assert_eq!(diagnose(&with_all).title, "The cluster may have been losing fees since the Gloas fork");
@@ -162,7 +162,7 @@ fn no_step_calls_for_a_second_suggestion_while_one_of_its_kind_is_open() {
             let verdict = diagnose(&facts);
             let [finding] = Vec::from_iter(verdict.to_do())[..] else { panic!("{verdict:?}") };
             assert!(
-                finding.step.contains(words) && finding.step.contains(&utc_time(deadline_s)),
+                finding.step.contains(words) && finding.step.contains(&cluster::utc_time(deadline_s)),
                 "{finding:?}"
             );
             assert!(!finding.help.contains("phalanx suggest"), "{finding:?}");

@@ -9,6 +9,7 @@ mod texts;
 
 use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
+use cluster::Roster;
 use custody::{Consent, EnvelopeKey, FullKeys, Passphrase};
 use diagnosis::lido;
 use error_help::Explanation;
@@ -45,8 +46,7 @@ pub(in crate::command) const SAFE_DIGITS: usize = 32;
 /// show to the operator.
 #[derive(Default)]
 pub(super) struct CheckedChange {
-    /// The operators' names, if the running node has reported them.
-    operators: Vec<String>,
+    roster: Roster,
     /// The lines that describe the change to the operator. The lines about joining and departing operators are not stored here, but are
     /// added when the change is displayed.
     lines: Vec<String>,
@@ -122,7 +122,10 @@ pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -
 
 impl CheckedChange {
     fn new(pending_changes: &PendingChanges<'_>, approver: &Approver) -> CheckedChange {
-        CheckedChange { operators: pending_changes.operators(&approver.running), ..CheckedChange::default() }
+        CheckedChange {
+            roster: pending_changes.roster(&approver.running).clone(),
+            ..CheckedChange::default()
+        }
     }
 
     /// Validates a suggested cluster change of any kind, and collects the notes and warnings that the operator must see before approving
@@ -317,7 +320,7 @@ impl CheckedChange {
         let lock = &pending_changes.lock;
         let after =
             content.new_definition(lock)?.context("this change does not produce a new cluster lock")?;
-        let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
+        let whole_key_warnings = screen::whole_keys(&lock.definition, &after, &self.roster);
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
         // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
@@ -334,7 +337,8 @@ impl CheckedChange {
             partial_exits.require_readable()?;
         }
         let record = exit::record::read(pending_changes.node);
-        self.warnings.extend(signed_exits(lock, content, me, &record, || partial_exits.by_validator()));
+        self.warnings
+            .extend(signed_exits(lock, content, &self.roster, me, &record, || partial_exits.by_validator()));
 
         if !RemovedShares::all(&pending_changes.node.data())?.is_empty() {
             self.warnings.push(texts::REMOVED_SHARES_STAY.to_owned());
@@ -367,10 +371,10 @@ impl CheckedChange {
         if let Some(new_definition) = content.new_definition(lock)?
             && may_change_operators
         {
-            lines.extend(screen::operators(lock, content, &new_definition));
+            lines.extend(screen::operators(lock, content, &new_definition, &self.roster));
             warnings.extend(screen::lost_margin(&lock.definition, &new_definition));
         }
-        warnings.extend(conflicts(pending_changes.pool(), entry, unix_now()));
+        warnings.extend(conflicts(pending_changes.pool(), entry, &self.roster, unix_now()));
         warnings.iter().for_each(|warning| crate::json::add_warning(warning));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
@@ -387,11 +391,11 @@ impl CheckedChange {
         will_prompt: bool,
     ) -> anyhow::Result<Option<String>> {
         let number = screen::number(&pending_changes.lock, entry);
-        let mut parts = vec![screen::head(pending_changes.pool(), entry, &self.operators)];
+        let mut parts = vec![screen::head(pending_changes.pool(), entry, &self.roster)];
         parts.extend(self.paragraphs(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
-        print_for_decision(&pending_changes.with_nicknames(&parts.join("\n\n")), will_prompt)?;
+        print_for_decision(&parts.join("\n\n"), will_prompt)?;
         Ok(number)
     }
 

@@ -155,12 +155,11 @@ fn say_no(
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.pool().clone().decline(id, unix_now()).with_context(cannot)?;
-    let mut head =
-        screen::head(pending_changes.pool(), entry, &pending_changes.operators(&arguments.running));
+    let mut head = screen::head(pending_changes.pool(), entry, pending_changes.roster(&arguments.running));
     for line in screen::named_values(entry.content()) {
         head.push_str(&format!("\n{line}"));
     }
-    consent::print_for_decision(&pending_changes.with_nicknames(&head), !yes)?;
+    consent::print_for_decision(&head, !yes)?;
     if !yes {
         terminal::confirm(prompt, "yes")?;
     }

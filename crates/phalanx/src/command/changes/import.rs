@@ -145,8 +145,9 @@ pub(super) fn look_up(
 pub(super) fn describe(
     import: &Import,
     on_chain: &BTreeMap<GroupKey, OnChain>,
+    roster: &cluster::Roster,
 ) -> anyhow::Result<(Vec<String>, Vec<String>)> {
-    let (mut lines, mut warnings) = (Vec::new(), vec![setup::suggestion::knows_full_keys(import)]);
+    let (mut lines, mut warnings) = (Vec::new(), vec![setup::suggestion::knows_full_keys(import, roster)]);
 
     for imported in &import.validators {
         let OnChain { validator, withdrawal } = &on_chain[&imported.public_key];

@@ -213,7 +213,7 @@ fn joined(
                 is_alike(entry.content(), example),
                 Explanation::new(format!(
                     "the node reports a different change from the one you sent the invitation for: {}",
-                    entry.content().title()
+                    entry.content().title(&pending_changes.known_roster())
                 ))
                 .help("Do not approve it. Run `phalanx retract`")
             );

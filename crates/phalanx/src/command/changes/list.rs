@@ -45,10 +45,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         terminal::say(&if entries.is_empty() {
             none.to_owned()
         } else {
-            diagnosis::with_nicknames(
-                &screen::table(pending_changes.pool(), &entries),
-                &pending_changes.operators(&arguments.running),
-            )
+            screen::table(pending_changes.pool(), &entries, pending_changes.roster(&arguments.running))
         })?;
         if let Some(pending) = PendingInvitation::unused(&pending_changes.stored) {
             let until = utc_time(pending.expires.into());

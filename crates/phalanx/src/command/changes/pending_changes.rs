@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
+use cluster::Roster;
 use cluster::{Lock, NodeKey, OperatorName};
 use error_help::Explanation;
 use reconfiguration::{Content, Entry, InEffect, State, SuggestionPool};
@@ -62,7 +63,7 @@ pub(super) struct PendingChanges<'a> {
     pub(super) key: NodeKey,
     pub(super) stored: StoredPool,
     pub(super) runtime: Runtime,
-    operators: OnceLock<Vec<String>>,
+    roster: OnceLock<Roster>,
 }
 
 impl<'a> PendingChanges<'a> {
@@ -76,7 +77,7 @@ impl<'a> PendingChanges<'a> {
         for id in stored.pool.overtaken(|| in_effect(node, &stored.pool), unix_now()) {
             stored.pool.note_overtaken(id);
         }
-        Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, operators: OnceLock::new() })
+        Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, roster: OnceLock::new() })
     }
 
     pub(super) fn pool(&self) -> &SuggestionPool {
@@ -93,20 +94,14 @@ impl<'a> PendingChanges<'a> {
         self.runtime.block_on(self.ledger().is_node_running())
     }
 
-    /// Fetches each operator's display name (number and nickname) from the running node, since only it knows the nicknames. Returns an
-    /// empty list if the node does not respond.
-    pub(super) fn operators(&self, running: &RunningNode) -> Vec<String> {
-        self.operators.get_or_init(|| self.operators_to_contact(running)).clone()
+    /// Fetches the operators' names from the running node, since only it knows the nicknames. Empty if the node does not respond.
+    pub(super) fn roster(&self, running: &RunningNode) -> &Roster {
+        self.roster.get_or_init(|| self.status(running).map(|status| status.roster()).unwrap_or_default())
     }
 
-    /// Adds the nicknames fetched by [`PendingChanges::operators`] to the operators mentioned in `text`.
-    pub(super) fn with_nicknames(&self, text: &str) -> String {
-        diagnosis::with_nicknames(text, self.operators.get().map_or(&[], Vec::as_slice))
-    }
-
-    fn operators_to_contact(&self, running: &RunningNode) -> Vec<String> {
-        let peers = self.status(running).map(|status| status.peers).unwrap_or_default();
-        peers.iter().map_while(|peer| peer.operator.as_deref()).map(terminal::one_line).collect()
+    /// Returns what [`PendingChanges::roster`] has fetched, if anything.
+    pub(super) fn known_roster(&self) -> Roster {
+        self.roster.get().cloned().unwrap_or_default()
     }
 
     /// Fetches the node's status. Returns `None` if the node is not running with this cluster lock, or does not respond.
@@ -131,8 +126,8 @@ impl<'a> PendingChanges<'a> {
         let number = |operator: &Operator| match operator {
             Operator::Number(number) => Ok(*number),
             // A node can claim another's nickname, which only a person reviewing the screen would spot.
-            Operator::Name(name) if flags.yes => number_of(name, &by_keys, &[]),
-            Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver.running)),
+            Operator::Name(name) if flags.yes => number_of(name, &by_keys, &Roster::default()),
+            Operator::Name(name) => number_of(name, &by_keys, self.roster(&flags.approver.running)),
         };
         let mut numbers = Vec::new();
         for operator in named {
@@ -221,7 +216,7 @@ impl<'a> PendingChanges<'a> {
                     bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(help));
                 }
                 (several, _) => {
-                    terminal::say(&super::screen::table(self.pool(), several))?;
+                    terminal::say(&super::screen::table(self.pool(), several, &self.known_roster()))?;
                     bail!(
                         Explanation::new(format!("{} suggestions match", several.len()))
                             .help("specify one by its ID")
@@ -236,24 +231,21 @@ impl<'a> PendingChanges<'a> {
 /// Returns the 0-based position in the cluster lock of the operator called `name`. Fails unless exactly one operator matches.
 ///
 /// Two lists are searched, both indexed by that position. `by_keys` holds each operator's generated name, which is derived from the node
-/// key. `lines` holds the labels that the running node reports, such as `operator 2 (anna, iron-horse)`.
-fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result<u8> {
-    let line = |number: u8| {
-        let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]).to_string();
-        lines.get(usize::from(number)).cloned().unwrap_or_else(by_key)
+/// key. `roster` has the names that the running node reports.
+fn number_of(name: &str, by_keys: &[String], roster: &Roster) -> anyhow::Result<u8> {
+    let full_name = |number: u8| {
+        let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]);
+        roster.all().get(usize::from(number)).cloned().unwrap_or_else(by_key)
     };
-    let has_name = |number: &u8| {
-        let line = line(*number).to_lowercase();
-        by_keys[usize::from(*number)] == name
-            || line.split(['(', ',', ')']).skip(1).any(|one| one.trim() == name)
-    };
+    let line = |number| full_name(number).to_string();
+    let has_name = |number: &u8| by_keys[usize::from(*number)] == name || full_name(*number).is_called(name);
     let all = || (0..=u8::MAX).take(by_keys.len());
     let why = match all().filter(has_name).collect::<Vec<_>>()[..] {
         [number] => {
             eprintln!("{name} is {}.", line(number));
             return Ok(number);
         }
-        [] if lines.is_empty() => {
+        [] if roster.all().is_empty() => {
             "is unknown: nicknames only work while the node is running, and not with --yes"
         }
         [] => "is unknown",
@@ -294,18 +286,16 @@ mod tests {
     #[test]
     fn a_name_counts_only_if_one_operator_has_it() {
         let by_keys = ["iron-horse", "calm-lake", "red-fox"].map(str::to_owned);
-        let lines = [
-            "operator 0 (Anna, iron-horse)",
-            "operator 1 (bob, calm-lake)",
-            "operator 2 (calm-lake, red-fox)",
-        ];
-        let number =
-            |name| number_of(name, &by_keys, &lines.map(str::to_owned)).map_err(|error| error.to_string());
+        let names = ["Anna", "bob", "calm-lake"].into_iter().zip(&by_keys).enumerate();
+        let roster = names
+            .map(|(at, (nickname, key))| OperatorName::at(at).nickname(nickname).peer_name(key))
+            .collect();
+        let number = |name| number_of(name, &by_keys, &roster).map_err(|error| error.to_string());
         assert_eq!(["anna", "iron-horse", "bob", "red-fox"].map(number), [0, 0, 1, 2].map(Ok));
         assert!(number("calm-lake").expect_err("two have it").contains("matches more than one"));
         assert!(number("ann").expect_err("none has it").contains("number: operator 0 (Anna, iron-horse); "));
         assert!(
-            number_of("anna", &by_keys, &[])
+            number_of("anna", &by_keys, &Roster::default())
                 .expect_err("no node tells it")
                 .to_string()
                 .contains("while the node is running")

@@ -72,6 +72,7 @@ pub(super) fn review(pending_changes: &PendingChanges<'_>, content: &Content, ch
     warnings.extend(signed_exits(
         lock,
         content,
+        &pending_changes.known_roster(),
         pending_changes.pool().me(),
         &ExitRecord::default(),
         partial_exits,

@@ -3,7 +3,7 @@
 //! The operator who suggests a change cannot add free text: the description is generated from numbers, keys and addresses. The one
 //! exception is that operator's nickname, which is always shown with their operator number.
 
-use cluster::{Lock, OperatorName, utc_time};
+use cluster::{Lock, Roster, utc_time};
 use qbft::PeerIndex;
 use reconfiguration::{Content, Entry, Kind, State, SuggestionPool};
 use setup::joining::fingerprint;
@@ -12,15 +12,9 @@ use store::clock::unix_now;
 
 use crate::terminal;
 
-/// Formats the header for a suggested cluster change: who suggested what, and who has responded. `operators` holds the display names of all
-/// operators, if the node reported them.
-pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -> String {
-    let name = |operator: PeerIndex| {
-        operators
-            .get(usize::from(operator.0))
-            .cloned()
-            .unwrap_or_else(|| OperatorName::at(operator.0).to_string())
-    };
+/// Formats the header for a suggested cluster change: who suggested what, and who has responded.
+pub(super) fn head(pool: &SuggestionPool, entry: &Entry, roster: &Roster) -> String {
+    let name = |operator: PeerIndex| roster.full_name(operator.0).to_string();
     let needed = &entry.needed;
     let mut rows = vec![
         ("author", format!("{}, at {}", name(entry.author), utc_time(entry.suggestion.created))),
@@ -28,7 +22,7 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
         (
             "needs",
             if needed.count == needed.operators.len() {
-                names(&needed.operators)
+                names(&needed.operators, roster)
             } else {
                 format!("{} of the {} operators", needed.count, needed.operators.len())
             },
@@ -40,10 +34,12 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
         ("failed", entry.said(Kind::Failure)),
         ("waiting for", entry.missing()),
     ];
-    rows.extend(responses.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
+    rows.extend(
+        responses.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who, roster))),
+    );
     rows.push(("you are", name(pool.me())));
     let rows = rows.into_iter().map(|(what, value)| format!("\n  {what:<12}{value}"));
-    format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
+    format!("Suggestion {}: {}{}", entry.id, entry.content().title(roster), rows.collect::<String>())
 }
 
 /// Returns display lines for the details that a suggested cluster change's one-line title omits: fee recipients, gas limits, withdrawal
@@ -61,7 +57,7 @@ pub(super) fn is_open(entry: &Entry) -> bool {
 /// gives the command to run if the change needs this operator's approval.
 ///
 /// An ID is shown in full if another change has the same short ID.
-pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
+pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry], roster: &Roster) -> String {
     let now = unix_now();
     let all = pool.entries();
     let lines = |entry: &&Entry| {
@@ -71,7 +67,7 @@ pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
         let mut state = entry.state_text(now);
         if entry.state(now) == State::Open {
             let left = terminal::time_left(entry.suggestion.expires - now);
-            state.push_str(&format!("; waiting for {}; expires in {left}", names(&entry.missing())));
+            state.push_str(&format!("; waiting for {}; expires in {left}", names(&entry.missing(), roster)));
         }
         if entry.state(now) == State::Done && entry.content().changes_lock() {
             state.push_str("; `phalanx status` shows when this node will switch to the new cluster lock");
@@ -84,7 +80,7 @@ pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
         if pool.waits_for_me(entry, now) {
             state.push_str(&format!("\n  needs your approval: phalanx approve {id}"));
         }
-        format!("{id}  {}, by {}\n  {state}", entry.content().title(), OperatorName::at(entry.author.0))
+        format!("{id}  {}, by {}\n  {state}", entry.content().title(roster), roster.name(entry.author.0))
     };
     entries.iter().map(lines).collect::<Vec<_>>().join("\n")
 }

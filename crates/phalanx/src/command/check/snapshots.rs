@@ -9,7 +9,7 @@ use diagnosis::probes::beacon_nodes::{BeaconNodes, Endpoint, Health, Responses};
 use diagnosis::probes::machine::{Disk, Machine, WriteTimes};
 use diagnosis::probes::member::{Confinement, Ledger, Member};
 use diagnosis::probes::network::{Peer, Port, Reach};
-use diagnosis::probes::running_node::{NodeMetrics, Pings, RunningNode};
+use diagnosis::probes::running_node::RunningNode;
 use diagnosis::probes::signers::{Passwords, Signer, Signers};
 use diagnosis::probes::{Cluster, Probes};
 use diagnosis::status::NodeStatus;
@@ -42,23 +42,16 @@ fn beacon_nodes(status: &NodeStatus) -> BeaconNodes {
     BeaconNodes { spec: Some(spec), endpoints: vec![Endpoint { name, responses }], ..BeaconNodes::default() }
 }
 
-fn member(status: NodeStatus) -> Member {
-    let mut metrics = NodeMetrics {
-        readiness: Some(status.ready.code),
-        old_peers: Some(Vec::new()),
-        ..NodeMetrics::default()
-    };
+fn member(mut status: NodeStatus) -> Member {
     let mut peers = Vec::new();
-    for (peer, ms) in status.peers.iter().skip(1).zip([31, 48, 22]) {
+    for (peer, ms) in status.peers.iter_mut().skip(1).zip([31, 48, 22]) {
         let ping = Duration::from_millis(ms);
-        metrics
-            .pings
-            .insert(peer.name.clone(), Pings { is_responding: peer.is_connected, round_trip: Some(ping) });
+        peer.ping_ms = peer.is_connected.then_some(ms);
 
         let reach = if peer.is_connected { Reach::Connected(ping) } else { Reach::NoAddress };
         peers.push(Peer { operator: peer.operator.clone().expect("a name"), reach });
     }
-    metrics.is_reached_from_outside = true;
+    status.node.is_reached_from_outside = true;
 
     let keystores = Signer::Keystores(Ok([GroupKey(PublicKeyBytes([1; 48]))].into()));
     Member {
@@ -76,7 +69,7 @@ fn member(status: NodeStatus) -> Member {
         execution_gap: None,
         peers: Ok(peers),
         uplink_mbit: None,
-        running_node: Some(RunningNode { status, metrics, starting_title: None }),
+        running_node: Some(RunningNode { status, starting_title: None }),
     }
 }
 

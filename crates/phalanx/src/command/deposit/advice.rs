@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use cluster::Roster;
 use cluster::funding::{Advice, Blocker, NodeState};
 use cluster::{Definition, GroupKey, Lock, Network, OperatorName};
 use diagnosis::lido;
@@ -74,12 +75,13 @@ pub(in crate::command) fn advice_text(
     advice: &Advice,
     lock: &Lock,
     nodes: &[NodeState],
+    roster: &Roster,
     problems: &[String],
     reader: Reader,
     data: &Path,
 ) -> anyhow::Result<String> {
     remove_remaining(data);
-    let mut lines = vec![nodes_text(nodes)];
+    let mut lines = vec![nodes_text(nodes, roster)];
     if advice.queued > 0 {
         lines.push(format!(
             "Deposits for {} of {} are in the deposit queue, which can take weeks. Do not deposit again.",
@@ -112,7 +114,7 @@ pub(in crate::command) fn advice_text(
             if split.own.needs_payment() { "will make the deposits" } else { "will upload the keys to Lido" };
         lines.push(format!("Operator 0 {task}. You only need to keep this node running."));
     } else if split.has_next_step() {
-        lines.extend(unreported_nodes(nodes, &split));
+        lines.extend(unreported_nodes(nodes, roster, &split));
         lines.extend(problems_text(problems));
         lines.push(withdrawal_addresses(&lock.definition));
         lines.extend(top_ups(&split.own));
@@ -130,6 +132,7 @@ pub(super) fn cautions(
     advice: &Advice,
     lock: &Lock,
     nodes: &[NodeState],
+    roster: &Roster,
     problems: &[String],
 ) -> anyhow::Result<Vec<String>> {
     if !advice.needs_payment() {
@@ -138,7 +141,8 @@ pub(super) fn cautions(
 
     let split = Split::of(advice, lock);
     let problems = Vec::from_iter(problems_text(problems));
-    Ok([burned_stakes(advice, lock)?, stranded(&split), unreported_nodes(nodes, &split), problems].concat())
+    Ok([burned_stakes(advice, lock)?, stranded(&split), unreported_nodes(nodes, roster, &split), problems]
+        .concat())
 }
 
 fn stranded(split: &Split) -> Vec<String> {
@@ -214,6 +218,7 @@ fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],
+    roster: &Roster,
     lacking: &[OperatorName],
 ) -> Option<String> {
     if !allows_payment(advised) || lacking.is_empty() {
@@ -224,7 +229,7 @@ pub(in crate::command) fn backups_first(
          the validator keys.\nNo backup reported by {}. Run `phalanx backup` to make one; `phalanx deposit check` will see it within a \
          minute.\nIf the key shares are backed up another way, such as in a remote signer, run `phalanx deposit check \
          --without-backups`.",
-        nodes_text(nodes),
+        nodes_text(nodes, roster),
         setup::joining::listed(lacking)
     ))
 }
@@ -269,12 +274,13 @@ fn other_credentials(advice: &Advice) -> Vec<String> {
     advice.other_credentials.iter().map(line).collect()
 }
 
-fn unreported_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
+fn unreported_nodes(nodes: &[NodeState], roster: &Roster, split: &Split) -> Vec<String> {
     let act = if split.own.needs_payment() { "Deposit" } else { "Upload the keys" };
     let line = |(operator, _): (usize, &NodeState)| {
         format!(
-            "The node run by operator {operator} does not report whether it is ready to sign. {act} only after that operator confirms \
-             that /readyz returns \"ok\" and that their validator client is running with all keystores loaded."
+            "The node run by {} does not report whether it is ready to sign. {act} only after that operator confirms \
+             that /readyz returns \"ok\" and that their validator client is running with all keystores loaded.",
+            roster.name(operator)
         )
     };
     nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Unreported).map(line).collect()
@@ -297,7 +303,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
 ///
 /// The text tells the user to create and send new deposits. So call this function only if the missing data is the sole reason not to
 /// deposit.
-fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
+fn no_deposit_text(split: &Split, nodes: &[NodeState], roster: &Roster, problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {
         " The chain and the nodes are otherwise ready for a deposit."
@@ -306,10 +312,10 @@ fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> S
     };
     let mut lines = vec![
         format!("Do not use any deposit in the cluster lock: a valid deposit is missing.{allowed}"),
-        nodes_text(nodes),
+        nodes_text(nodes, roster),
     ];
     lines.extend(other_credentials(advice));
-    lines.extend(unreported_nodes(nodes, split));
+    lines.extend(unreported_nodes(nodes, roster, split));
     lines.extend(problems_text(problems));
     lines.extend(stranded(split));
     lines.extend((split.to_upload > 0).then(|| no_file_for_lido(split)));
@@ -444,7 +450,7 @@ fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
 }
 
 /// Describes how many nodes can sign, and lists those that are offline, are not ready, or use a different cluster lock.
-pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
+pub(in crate::command) fn nodes_text(nodes: &[NodeState], roster: &Roster) -> String {
     let problem = |(operator, node): (usize, &NodeState)| {
         let what = match node {
             NodeState::Absent => "is offline",
@@ -452,7 +458,7 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
             NodeState::Unable => "is not ready or is missing key shares (run `phalanx check` on that node)",
             NodeState::Unreported | NodeState::Able => return None,
         };
-        Some(format!("operator {operator} {what}"))
+        Some(format!("{} {what}", roster.name(operator)))
     };
     let problems: Vec<String> = nodes.iter().enumerate().filter_map(problem).collect();
     if problems.is_empty() {
@@ -474,6 +480,7 @@ pub(in crate::command) fn blocker_text(
     blocker: &Blocker,
     lock: &Lock,
     nodes: &[NodeState],
+    roster: &Roster,
     problems: &[String],
 ) -> String {
     let listed = terminal::one_line(&problems.join("; "));
@@ -501,12 +508,12 @@ pub(in crate::command) fn blocker_text(
              check each validator for existing deposits and their withdrawal address."
         ),
         Blocker::TooFewNodes => {
-            format!("Do not deposit yet. {} That is not enough to perform duties.", nodes_text(nodes))
+            format!("Do not deposit yet. {} That is not enough to perform duties.", nodes_text(nodes, roster))
         }
         Blocker::Amounts(error) => {
             format!("Do not use any deposit in the cluster lock: {error}. Create new ones with `phalanx deposit sign`.")
         }
-        Blocker::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
+        Blocker::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, roster, problems),
     };
     with_lido_warning(&lock.definition, text)
 }

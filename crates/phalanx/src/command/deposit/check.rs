@@ -42,9 +42,6 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         address,
         why: "another program is listening on that address".to_owned(),
     };
-    let operators: Vec<String> = status.operators().iter().map(|name| terminal::one_line(name)).collect();
-    let with_nicknames = |text: &str| diagnosis::with_nicknames(text, &operators);
-    let say = |text: &str| terminal::say(&with_nicknames(text));
     let view = ClusterView::of(status).ok_or_else(no_node)?;
     if let Some((operators, time)) = view.switching() {
         let text = format!(
@@ -53,7 +50,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
             setup::joining::listed(&operators),
             cluster::utc_time(time)
         );
-        return wait_for_change(&with_nicknames(&text));
+        return wait_for_change(&text);
     }
     let chain = runtime
         .block_on(terminal::waiting_for_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
@@ -61,26 +58,34 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let advised = funding::advise(&lock, &nodes, &chain.observations);
 
     let lacking = view.with_backup(&lock, Some(false));
-    if let Some(text) = advice::backups_first(&advised, &nodes, &lacking)
+    if let Some(text) = advice::backups_first(&advised, &nodes, &view.roster, &lacking)
         && !arguments.without_backups
     {
-        say(&advice::with_lido_warning(&lock.definition, text))?;
+        terminal::say(&advice::with_lido_warning(&lock.definition, text))?;
         json::set_result(Checked::backups_first(&lacking));
         return Ok(ExitCode::FAILURE);
     }
 
     let text = match &advised {
-        Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Requester, data)?,
-        Err(blocker) => advice::blocker_text(blocker, &lock, &nodes, &chain.problems),
+        Ok(advice) => advice::advice_text(
+            advice,
+            &lock,
+            &nodes,
+            &view.roster,
+            &chain.problems,
+            Reader::Requester,
+            data,
+        )?,
+        Err(blocker) => advice::blocker_text(blocker, &lock, &nodes, &view.roster, &chain.problems),
     };
     let unreported = advice::unreported_backups(&advised, &view.with_backup(&lock, None));
-    say(&format!("{unreported}{text}"))?;
+    terminal::say(&format!("{unreported}{text}"))?;
 
     if json::is_wanted() {
         unreported.lines().for_each(json::add_warning);
         json::set_result(match &advised {
             Ok(advice) => {
-                advice::cautions(advice, &lock, &nodes, &chain.problems)?
+                advice::cautions(advice, &lock, &nodes, &view.roster, &chain.problems)?
                     .iter()
                     .for_each(|caution| json::add_warning(caution));
                 Checked::advised(advice, &lock, data)?

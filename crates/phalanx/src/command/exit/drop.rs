@@ -56,7 +56,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     if let Some(stored) = &mut pool {
         lines.extend(take_back_approvals(stored, &keys)?);
     }
-    for sentence in record.in_words(&lock, |key| keys.contains(key)) {
+    for sentence in record.in_words(&lock, &cluster::Roster::default(), |key| keys.contains(key)) {
         lines.push(format!("This cannot be revoked: {sentence}."));
     }
     if !partial.is_empty() {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use cluster::GroupKey;
+use cluster::Roster;
 use diagnosis::exits::{OpenExit, Outcome};
 use diagnosis::validator_status::Stage;
 use eth::{Address, Epoch, ValidatorIndex};
@@ -108,7 +109,11 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
             partial_exits: signers(&exit),
             approvals: suggested.as_ref().map(approvals).unwrap_or_default(),
             outcome: exit.outcome,
-            holders: record.holders_of(&summary.key).iter().map(|holder| holder.name(&lock)).collect(),
+            holders: record
+                .holders_of(&summary.key)
+                .iter()
+                .map(|holder| holder.name(&lock, &Roster::default()))
+                .collect(),
             exit,
             suggested,
         }
@@ -120,15 +125,12 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         let status: diagnosis::NodeStatus = runtime
             .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))
             .unwrap_or_default();
-        let mut operators = Vec::new();
-        if status.runs_lock(lock.lock_hash) {
-            operators.extend(status.operators().iter().map(|name| terminal::one_line(name)));
-        }
-        terminal::say(&diagnosis::with_nicknames(&table(&rows, lock.definition.threshold), &operators))?;
+        let roster = if status.runs_lock(lock.lock_hash) { status.roster() } else { Roster::default() };
+        terminal::say(&table(&rows, lock.definition.threshold, &roster))?;
         let staying = rows.iter().filter(|row| row.stage <= Stage::Active);
         let staying: BTreeSet<GroupKey> = staying.map(|row| row.public_key).collect();
-        for sentence in record.in_words(&lock, |key| staying.contains(key)) {
-            terminal::say(&format!("Note: {}", diagnosis::with_nicknames(&sentence, &operators)))?;
+        for sentence in record.in_words(&lock, &roster, |key| staying.contains(key)) {
+            terminal::say(&format!("Note: {sentence}"))?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -152,7 +154,7 @@ fn progress(signers: usize, threshold: u64) -> String {
     if signers as u64 > threshold { "enough".to_owned() } else { format!("{signers} of {threshold}") }
 }
 
-fn table(rows: &[Row], threshold: u64) -> String {
+fn table(rows: &[Row], threshold: u64, roster: &Roster) -> String {
     let mut lines =
         vec![format!("{:>10}  {:<10}  {:<18}  validator", "index", "stage", "signed by operator")];
     let mut remarks = Vec::new();
@@ -177,7 +179,7 @@ fn table(rows: &[Row], threshold: u64) -> String {
             },
         );
         lines.push(format!("{index:>10}  {:<10}  {signed:<18}  {}", row.stage.name(), row.public_key.0));
-        let signers = row.exit.signers_text();
+        let signers = row.exit.signers_text(roster);
         remarks.extend(match row.outcome {
             _ if row.stage > Stage::Active => None,
             Some(Outcome::Published) => Some(format!("Validator {index}: exit broadcast, waiting for inclusion in a block")),

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
+use cluster::Roster;
 use cluster::words::count;
 use error_help::Explanation;
 use reconfiguration::{Content, Id};
@@ -18,7 +19,6 @@ use super::{imports, newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
 use crate::command::changes::exit_files::{self, Next, Progress};
-use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::{self, Addresses, CheckedSuggestion, Draft, Invited, Summary, fee_table};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
@@ -312,18 +312,18 @@ impl<'a> EarlierWork<'a> {
 /// Rejects an operator number that refers to different people in different clusters. Each cluster orders its operators differently.
 fn require_unambiguous(operator: &Operator, choice: &FleetChoice) -> anyhow::Result<()> {
     match operator {
-        Operator::Number(number) => require_one_person(usize::from(*number), &status::nicknames(choice)?),
+        Operator::Number(number) => require_one_person(usize::from(*number), &status::rosters(choice)?),
         Operator::Name(_) => Ok(()),
     }
 }
 
-fn require_one_person(number: usize, clusters: &BTreeMap<String, Nicknames>) -> anyhow::Result<()> {
-    let known = clusters.iter().find_map(|(name, nicknames)| Some((name, nicknames.at(number)?)));
+fn require_one_person(number: usize, clusters: &BTreeMap<String, Roster>) -> anyhow::Result<()> {
+    let known = clusters.iter().find_map(|(name, roster)| Some((name, roster.nickname(number)?)));
     let Some((first, person)) = known else { return Ok(()) };
-    for (name, nicknames) in clusters {
-        let other = match nicknames.at(number) {
+    for (name, roster) in clusters {
+        let other = match roster.nickname(number) {
             Some(other) if other != person => other,
-            None if nicknames.position_of(person).is_some() => "someone else",
+            None if roster.position_of(person).is_some() => "someone else",
             _ => continue,
         };
         bail!(
@@ -555,9 +555,9 @@ mod tests {
     fn a_number_is_refused_if_it_means_different_people() {
         let cluster = |name: &str, nicknames: [&str; 3]| {
             let label = |(at, nickname): (usize, &&str)| {
-                cluster::OperatorName::at(at).nickname(nickname).peer_name("key").to_string()
+                cluster::OperatorName::at(at).nickname(nickname).peer_name("key")
             };
-            (name.to_owned(), Nicknames::new(nicknames.iter().enumerate().map(label).collect()))
+            (name.to_owned(), nicknames.iter().enumerate().map(label).collect::<Roster>())
         };
         let first = || cluster("a", ["anna", "cleo", "dara"]);
         let check =

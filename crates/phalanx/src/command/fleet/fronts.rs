@@ -3,23 +3,23 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, ExitCode, Output, Stdio};
+use std::io::{BufReader, Write};
+use std::process::{Child, Command, ExitCode, Output, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
+use cluster::Roster;
 use cluster::words::{count, eth_cut};
 use earnings::Csv;
 use error_help::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::rows::{self, Cause, Level, Row};
+use super::rows::{self, Cause, Level, Meaning, Row};
 use super::status;
 use crate::arguments::{FleetChoice, FleetFlags, Period, ReportTable};
-use crate::command::changes::nicknames::Nicknames;
 use crate::fleet::{Fleet, Member};
 use crate::json::{Failure, Remarks};
 use crate::settings::fleet::OF_ONE_NODE;
@@ -74,7 +74,7 @@ pub(super) fn at_once<C: Sync, T: Send>(
 /// Runs `phalanx` as a child process on one node's data directory, with the arguments `words` and with `input` on stdin. A non-zero exit
 /// status is not an error, so the caller must check it.
 fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
-    run_with(member, words, input, None, |_| {})
+    Ok(spawn(command_at(member, words)?, Stdio::piped(), input)?.wait_with_output()?)
 }
 
 /// Builds the command that runs `phalanx` with these arguments on one node's data directory.
@@ -87,46 +87,30 @@ pub(super) fn command_at(member: &Member, words: &[OsString]) -> anyhow::Result<
     Ok(command)
 }
 
-/// Runs `phalanx` for one node, with an optional extra environment variable. `warn` receives each warning while the command is still
-/// running.
-pub(super) fn run_with(
-    member: &Member,
-    words: &[OsString],
-    input: &str,
-    variable: Option<(&str, &str)>,
-    warn: impl Fn(&str) + Send,
-) -> anyhow::Result<Output> {
-    let mut command = command_at(member, words)?;
-    command.envs(variable);
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .context("cannot run the phalanx executable")?;
+fn spawn(mut command: Command, stderr: Stdio, input: &str) -> anyhow::Result<Child> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
+    let mut child = command.spawn().context("cannot run the phalanx executable")?;
+
     // A command that has failed early reads nothing, and says why.
     let _ = child.stdin.take().map(|mut pipe| pipe.write_all(input.as_bytes()));
-    let lines = BufReader::new(child.stderr.take().context("cannot read the command's output")?).split(b'\n');
-    std::thread::scope(|scope| {
-        let listening = scope.spawn(move || {
-            let lines = lines.map_while(Result::ok).inspect(|line| {
-                if let Some(warning) = String::from_utf8_lossy(line).strip_prefix("warning: ") {
-                    warn(warning);
-                }
-            });
-            lines.collect::<Vec<_>>().join(&b'\n')
-        });
-        let output = child.wait_with_output()?;
-        Ok(Output { stderr: listening.join().expect("no thread panics"), ..output })
-    })
+    Ok(child)
 }
 
-/// Returns the error of a command that has no `--json`, from its standard error.
-pub(super) fn failure_in_text(output: &Output) -> anyhow::Error {
-    let text = String::from_utf8_lossy(&output.stderr);
-    let labelled = |label: &'static str| text.lines().filter_map(move |line| line.strip_prefix(label));
-    let Some(cause) = labelled("error: ").next_back() else { return ended(output) };
-    labelled("help: ").fold(Explanation::new(cause), Explanation::help).into()
+/// Runs a command that writes [a stream of documents](crate::json::begin_stream), and returns its result. `warn` receives each warning
+/// while the command is still running.
+pub(super) fn follow(command: Command, input: &str, warn: impl Fn(&str)) -> anyhow::Result<Value> {
+    let mut child = spawn(command, Stdio::null(), input)?;
+    let stream = BufReader::new(child.stdout.take().context("cannot read the command's output")?);
+
+    let mut last = Value::Null;
+    for document in serde_json::Deserializer::from_reader(stream).into_iter::<Value>().map_while(Result::ok) {
+        Remarks::deserialize(&document).unwrap_or_default().warnings.iter().for_each(|warning| warn(warning));
+        last = document;
+    }
+
+    let output = Output { stdout: last.to_string().into(), ..child.wait_with_output()? };
+    ensure!(output.status.success(), failure(&output));
+    Ok(last)
 }
 
 /// Returns the error of a command that ran with `--json`.
@@ -153,14 +137,14 @@ pub(super) fn json_at(member: &Member, words: &[impl AsRef<OsStr>], input: &str)
 }
 
 pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
-    let operators = status::nicknames(&flags.choice)?;
+    let operators = status::rosters(&flags.choice)?;
     let rows = each(flags, CHECKS_AT_ONCE, |member| {
         let details = json_at(member, &["check"], "")?;
-        let nicknames = operators.get(&member.name).cloned().unwrap_or_default();
+        let roster = operators.get(&member.name).cloned().unwrap_or_default();
         let graded = |verdict: &str| -> Vec<Cause> {
             let findings =
                 details.as_array().into_iter().flatten().filter(|finding| finding["verdict"] == verdict);
-            findings.map(|finding| cause_of(finding, member, &nicknames)).collect()
+            findings.map(|finding| cause_of(finding, member, &roster)).collect()
         };
         let faults = graded("wrong");
         let warnings = graded("poor");
@@ -174,15 +158,15 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     rows::show(rows, flags.json)
 }
 
-/// Converts a problem from one node's JSON output into a `Cause`, so that the same problem in several clusters can be shown once. Problems
-/// count as the same if their texts differ only in measured values or in the name of the node's data directory.
-fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
-    let [subject, text] =
-        ["subject", "text"].map(|key| nicknames.apply(finding[key].as_str().unwrap_or_default()));
-    let anywhere = text.replace(&format!("/{}/", member.name), "/");
+/// Problems count as the same if they have one subject and one next step, apart from the name of the node's data directory.
+fn cause_of(finding: &Value, member: &Member, roster: &Roster) -> Cause {
+    let [subject, text, step] =
+        ["subject", "text", "step"].map(|key| roster.by_person(finding[key].as_str().unwrap_or_default()));
+    let step = if step.is_empty() { &text } else { &step }.replace(&format!("/{}/", member.name), "/");
+
     Cause {
-        meaning: format!("{subject}: {}", rows::without_counts(&anywhere)),
         text: format!("{subject}: {text}"),
+        meaning: Meaning::Finding { kind: subject, whom: String::new(), step },
     }
 }
 

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{ExitCode, Output};
+use std::process::ExitCode;
 
 use anyhow::ensure;
 use cluster::words::count;
 use error_help::Explanation;
+use serde_json::Value;
 use store::names;
 
 use super::rows::{self, Level, Row};
@@ -25,17 +26,18 @@ const NUMBERS_AT_ONCE: usize = 4;
 pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow::Result<ExitCode> {
     let fleet = Fleet::open(fleet_dir)?;
     let invitations = newcomers::read_invitations(file)?;
-    let up = |name: &str, until: Until, number: Option<&str>| -> anyhow::Result<Output> {
+    let up = |name: &str, until: Until, number: Option<&str>| -> anyhow::Result<Value> {
         fleet.admit(name)?;
         let words: Vec<_> = ["up".into()]
             .into_iter()
             .chain(number.map(|number| format!("--accept-terms={number}").into()))
             .collect();
-        fronts::run_with(
-            &fleet.member(name),
-            &words,
+        let mut command = fronts::command_at(&fleet.member(name), &words)?;
+        command.env(until::VARIABLE, until.word());
+
+        fronts::follow(
+            command,
             &invitations[name],
-            Some((until::VARIABLE, until.word())),
             // A ceremony can wait for hours, and its warnings say why.
             |warning| {
                 if until == Until::Keys {
@@ -61,7 +63,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
 
     eprintln!("Contacting the inviting nodes for {}.", count(joining.len(), "cluster"));
     for (name, met) in fronts::at_once(&joining, NUMBERS_AT_ONCE, |name| up(name, Until::Number, None)) {
-        match met.and_then(|output| params_and_number(name, &output)) {
+        match met.and_then(|result| params_and_number(name, result)) {
             Ok(number) => _ = numbers.insert(name.as_str(), number),
             Err(error) => {
                 rows.push(((*name).clone(), Row::failed("Not joined", crate::errors::in_full(&error))))
@@ -101,12 +103,12 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         }
         made
     }) {
-        let has_keys = |output: Output| {
-            if output.status.success() && has_node(&&(*name).to_owned()) {
-                Ok(())
-            } else {
-                Err(fronts::failure_in_text(&output))
-            }
+        let has_keys = |_| {
+            ensure!(
+                has_node(&&(*name).to_owned()),
+                "stopped before the key ceremony ended: run the same command to resume"
+            );
+            Ok(())
         };
         let row = match made.and_then(has_keys) {
             Ok(()) => Row::new(Level::Good, "Key shares received", Vec::new()),
@@ -128,16 +130,16 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     Ok(code)
 }
 
-/// Prints a cluster's parameters from the `output` of `phalanx up`. Returns the cluster's verification code (the "number"), a fingerprint
-/// that the operators compare. Returns `None` if the operator has already confirmed this cluster.
-fn params_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
-    ensure!(output.status.success(), fronts::failure_in_text(output));
-    let said = String::from_utf8_lossy(&output.stdout);
-    let Some((params, number)) = said.rsplit_once(until::NUMBER) else { return Ok(None) };
+/// Prints a cluster's configuration from the `result` of `phalanx up`, and returns its verification code. Returns `None` if the operator
+/// has already confirmed this cluster.
+fn params_and_number(name: &str, result: Value) -> anyhow::Result<Option<String>> {
+    let Ok(until::Terms { configuration, verification_code }) = serde_json::from_value(result) else {
+        return Ok(None);
+    };
+    let indented: String = configuration.lines().map(|line| format!("  {line}\n")).collect();
+
     terminal::say(&format!(
-        "{name}\n{}  Verification code for this cluster only: {}\n",
-        params.lines().map(|line| format!("  {line}\n")).collect::<String>(),
-        number.trim()
+        "{name}\n{indented}  Verification code for this cluster only: {verification_code}\n"
     ))?;
-    Ok(Some(number.trim().to_owned()))
+    Ok(Some(verification_code))
 }

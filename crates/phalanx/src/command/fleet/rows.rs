@@ -47,35 +47,34 @@ impl Row {
     }
 }
 
-/// A problem at one of this operator's nodes, with its fix. It explains why that node's row is not OK in the table that `phalanx fleet`
-/// prints, which has one row per cluster.
+/// A problem at one of this operator's nodes, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
-    /// A form of `text` that is used to group the same problem across clusters. It may omit details that vary between nodes, such as counts
-    /// and times.
-    pub(super) meaning: String,
+    pub(super) meaning: Meaning,
     pub(super) text: String,
+}
+
+/// What makes a problem the same one in several clusters. It omits counts, times and operator numbers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Meaning {
+    /// A finding of `status` or `check`. `whom` is a person or a beacon node.
+    Finding {
+        kind: String,
+        whom: String,
+        step: String,
+    },
+    Change {
+        action: String,
+        progress: String,
+    },
+    /// Only an equal text is the same problem.
+    Text(String),
 }
 
 impl From<String> for Cause {
     fn from(text: String) -> Cause {
-        Cause { meaning: text.clone(), text }
+        Cause { meaning: Meaning::Text(text.clone()), text }
     }
-}
-
-/// Strips counts, measurements and plural endings from `text`, so that similar messages compare equal. Operator numbers are kept.
-pub(super) fn without_counts(text: &str) -> String {
-    let mut kept = Vec::new();
-    let mut previous = "";
-    for word in text.split_whitespace() {
-        let is_count = word.trim_start_matches('(').starts_with(|first: char| first.is_ascii_digit())
-            && !word.starts_with("0x");
-        if !is_count || previous.eq_ignore_ascii_case("operator") {
-            kept.push(word.trim_end_matches(['.', ',', ':']).trim_end_matches('s'));
-        }
-        previous = word;
-    }
-    kept.join(" ")
 }
 
 /// The reason why a node is unusable, so that every `phalanx fleet` command skips it. Either its directory is missing, or another node in
@@ -173,7 +172,7 @@ pub(super) fn show_with_total(
 /// `rows` with the worst cluster first, so that the worst problems come first too.
 fn shared_causes(rows: &[(String, Row)]) -> Vec<Shared<'_>> {
     let mut all: Vec<Shared<'_>> = Vec::new();
-    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut places: BTreeMap<&Meaning, usize> = BTreeMap::new();
     for (name, row) in rows {
         for cause in &row.causes {
             let place = *places.entry(&cause.meaning).or_insert(all.len());
@@ -258,21 +257,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_mean_nothing_and_the_number_of_an_operator_does() {
-        assert_eq!(
-            without_counts("exit 1 validator in 20 ms."),
-            without_counts("exit 12 validators in 7 ms.")
-        );
-        assert_ne!(without_counts("ask operator 1"), without_counts("ask operator 2"));
-        assert_ne!(without_counts("pays 0x11"), without_counts("pays 0x22"));
-    }
-
-    #[test]
     fn a_cause_of_twenty_clusters_stands_once_and_the_exception_in_its_own_line() {
         let row = |number: usize| {
             let text = format!("dara has been silent for {number} slots");
             let mut row = Row::new(Level::Poor, "One node is missing", Vec::new());
-            row.causes.push(Cause { meaning: without_counts(&text), text });
+            row.causes.push(Cause { meaning: Meaning::Text("dara is silent".to_owned()), text });
             if number == 7 {
                 row.causes
                     .extend(["Backup needed", "It waits for ben"].map(|text| Cause::from(text.to_owned())));

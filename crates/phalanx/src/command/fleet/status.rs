@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use diagnosis::status::{self, Change, ChangeStage, Finding, NodeStatus};
+use cluster::Roster;
+use diagnosis::status::{self, Change, ChangeStage, Finding, NodeStatus, Party};
 use eth::Root;
 use serde::Deserialize;
 use store::{DataDirectory, cluster_files, names};
 
-use super::rows::{self, Cause, Level, Row};
+use super::rows::{self, Cause, Level, Meaning, Row};
 use crate::arguments::{FleetChoice, FleetFlags};
-use crate::command::changes::nicknames::Nicknames;
 use crate::environment::runtime;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::monitoring_address;
@@ -161,11 +161,11 @@ fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>
 }
 
 /// Returns the operators' nicknames for each cluster whose node responds.
-pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Nicknames>> {
+pub(super) fn rosters(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Roster>> {
     let mut all = BTreeMap::new();
     for (name, response) in query_all(choice)? {
         if let Ok((status, _)) = response {
-            all.insert(name, Nicknames::of_status(&status));
+            all.insert(name, status.roster());
         }
     }
     Ok(all)
@@ -184,11 +184,11 @@ pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
 
 fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
     let verdict = &status.verdict;
-    let nicknames = Nicknames::of_status(status);
+    let roster = status.roster();
     let mut causes: Vec<Cause> =
-        verdict.problems.iter().map(|finding| of_finding(finding, &nicknames)).collect();
+        verdict.problems.iter().map(|finding| of_finding(finding, status, &roster)).collect();
     let open = status.changes.iter().filter(|change| !change.is_closed);
-    causes.extend(open.map(|change| of_change(change, status, &nicknames)));
+    causes.extend(open.map(|change| of_change(change, status, &roster)));
     if status.backup_due.is_some() {
         causes.push("Backup needed. Run `phalanx fleet backup`.".to_owned().into());
     }
@@ -198,23 +198,33 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
         status::Level::Good if causes.is_empty() => Level::Good,
         _ => Level::Poor,
     };
-    let title = nicknames.apply(if verdict.title.is_empty() { &status.ready.text } else { &verdict.title });
+    let title = roster.by_person(if verdict.title.is_empty() { &status.ready.text } else { &verdict.title });
     Row { level, text: terminal::one_line(&title), causes, details }
 }
 
-fn of_finding(finding: &Finding, nicknames: &Nicknames) -> Cause {
-    let mut text = nicknames.apply(&format!("{}. {}", finding.title, finding.help));
+fn of_finding(finding: &Finding, status: &NodeStatus, roster: &Roster) -> Cause {
+    let mut text = roster.by_person(&format!("{}. {}", finding.title, finding.help));
     if finding.failed_slot.is_some() {
         text.push_str(" Add --data-dir with the cluster's directory.");
     }
 
-    // The position in a subject differs between clusters. The text names the same operator or beacon node.
-    let kind = finding.key.name();
-    Cause { meaning: format!("{kind}: {}", rows::without_counts(&text)), text }
+    // The position of an operator or a beacon node differs between clusters.
+    let whom = match finding.key.party() {
+        Some(Party::Operator(position)) => roster.person(position),
+        Some(Party::BeaconNode(position)) => {
+            let own = status.beacon_nodes.as_ref().and_then(|nodes| nodes.own.get(position));
+            own.map(|own| own.name.clone()).unwrap_or_default()
+        }
+        Some(Party::Endpoint(position)) => position.to_string(),
+        None => String::new(),
+    };
+    // The step for a failed duty names its slot.
+    let step = if finding.failed_slot.is_some() { String::new() } else { roster.by_person(&finding.step) };
+    Cause { meaning: Meaning::Finding { kind: finding.key.name().to_owned(), whom, step }, text }
 }
 
-fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cause {
-    let title = nicknames.apply(&change.title);
+fn of_change(change: &Change, status: &NodeStatus, roster: &Roster) -> Cause {
+    let title = roster.by_person(&change.title);
     let is_own = status.node.operator.as_ref() == Some(&change.author);
     let progress = if change.waits_for_me {
         " needs your approval. Run `phalanx fleet approve`".to_owned()
@@ -222,14 +232,16 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
         " has been approved. Run `phalanx fleet suggest exit-files` again to collect the files".to_owned()
     } else if change.stage == ChangeStage::Approvals {
         let mut missing: Vec<String> =
-            change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
+            change.missing.iter().map(|operator| roster.by_person(operator)).collect();
         missing.sort();
         format!(" is {}, waiting for {}", change.state, missing.join(", "))
     } else {
-        format!(" is {}", nicknames.apply(&change.state))
+        format!(" is {}", roster.by_person(&change.state))
     };
     let text = format!("A suggestion to {title}{progress}.");
-    Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
+    // A title counts validators or builders, or else names the operators who leave.
+    let action = if change.action.is_empty() { title } else { change.action.clone() };
+    Cause { meaning: Meaning::Change { action, progress }, text }
 }
 
 #[cfg(test)]
@@ -245,13 +257,13 @@ mod tests {
             _ => format!("operator {at} (key-{at})"),
         };
         let json = json!({
-            "peers": (0..4).map(|at| json!({ "operator": label(at) })).collect::<Vec<_>>(),
+            "peers": (0..4).map(|at| json!({ "name": format!("key-{at}"), "nickname": if at == position { "dara" } else { "" } })).collect::<Vec<_>>(),
             "verdict": { "troubles": [{
                 "key": format!("node/{position}"),
                 "title": format!("{} is offline", label(position)),
-                "remedy": format!("Ask operator {position} to check its node."),
+                "remedy": format!("Ask {} to check its node.", label(position)),
             }] },
-            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of 3 required",
+            "changes": [{ "title": format!("exit {validators}"), "action": "exit validators", "state": "approved by 2 of 3 required",
                 "stage": "approvals", "missing": [label(position)] }],
         });
         row(&NodeStatus::deserialize(&json).expect("it is a status"), json).causes
@@ -266,5 +278,22 @@ mod tests {
             "A suggestion to exit 1 validator is approved by 2 of 3 required, waiting for dara."
         );
         assert!(one.iter().zip(&other).all(|(one, other)| one.meaning == other.meaning));
+
+        let status: NodeStatus =
+            serde_json::from_value(json!({ "peers": [{ "nickname": "anna" }, { "nickname": "ben" }] }))
+                .expect("a status");
+        let meaning = |key, step: &str| {
+            of_finding(
+                &Finding { key, step: step.to_owned(), ..Finding::default() },
+                &status,
+                &status.roster(),
+            )
+            .meaning
+        };
+        assert_ne!(meaning(status::Subject::Peer(0), ""), meaning(status::Subject::Peer(1), ""));
+        assert_ne!(
+            meaning(status::Subject::NotReady, "Set the clock."),
+            meaning(status::Subject::NotReady, "Free space.")
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! The sections that `phalanx status --verbose` adds.
 
+use cluster::Roster;
 use cluster::words::count;
-use diagnosis::nicknames_first;
 use diagnosis::status::{BeaconNodes, Change, DutyStatus, NodeStatus, OperatorClients, Outcome, Peer};
 
 use crate::screen::columns;
@@ -40,18 +40,18 @@ pub(super) fn paragraphs(status: &NodeStatus) -> Vec<String> {
         ("Upcoming duties", status.next.lines.clone()),
         ("Backup", status.recovery.iter().chain(&status.old_shares).cloned().collect()),
         ("Beacon nodes", beacon_nodes.own.iter().map(|own| format!("{}: {}", own.name, own.line)).collect()),
-        ("Client diversity", clients(beacon_nodes, &status.operators())),
+        ("Client diversity", clients(beacon_nodes, &status.roster())),
         ("Protocol", status.protocol.clone().unwrap_or_default().lines),
         // These keep the generated names, which label the metrics and the log.
         (OPERATORS, operators(&status.peers)),
     ];
 
-    let names = status.operators();
+    let roster = status.roster();
     let mut paragraphs = Vec::new();
     for (heading, lines) in sections.into_iter().filter(|(_, lines)| !lines.is_empty()) {
-        let names = if heading == OPERATORS { &[][..] } else { &names };
+        let roster = if heading == OPERATORS { &Roster::default() } else { &roster };
         let lines =
-            lines.iter().map(|line| format!("\n  {}", terminal::one_line(&nicknames_first(line, names))));
+            lines.iter().map(|line| format!("\n  {}", terminal::one_line(&roster.nicknames_first(line))));
         paragraphs.push(heading.to_owned() + &lines.collect::<String>());
     }
     paragraphs
@@ -118,12 +118,12 @@ fn participation(peer: &Peer) -> String {
 }
 
 /// Describes the impact that a bug in a single client could have, and lists each operator's clients.
-fn clients(nodes: &BeaconNodes, full_names: &[String]) -> Vec<String> {
+fn clients(nodes: &BeaconNodes, roster: &Roster) -> Vec<String> {
     let of_operator = |OperatorClients { clients, .. }: &OperatorClients| {
         if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") }
     };
     let names: Vec<String> =
-        nodes.operators.iter().map(|operator| nicknames_first(&operator.name, full_names)).collect();
+        nodes.operators.iter().map(|operator| roster.nicknames_first(&operator.name)).collect();
     nodes
         .exposure
         .lines
@@ -227,7 +227,7 @@ mod tests {
     fn the_operators_signatures_are_aligned() {
         let peers = [
             json!({ "operator": "operator 0 (a)", "is_me": true, "signed": 1, "expected": 1 }),
-            json!({ "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
+            json!({ "name": "b", "nickname": "anna", "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
         ];
         assert_eq!(
             operators(&read::<Vec<_>>(peers)),

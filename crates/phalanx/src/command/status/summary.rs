@@ -260,11 +260,13 @@ fn operators(status: &NodeStatus) -> String {
 
     let mut rows =
         vec![["#", "OPERATOR", "STATUS", "SIGNED", "PING", "CLIENTS", "VERSION"].map(String::from)];
-    for (position, peer) in status.peers.iter().enumerate() {
-        let name = peer.operator.as_deref().and_then(diagnosis::short_name).unwrap_or(&peer.name);
+    for (position, (peer, name)) in status.peers.iter().zip(status.roster().all()).enumerate() {
+        let name = name.short();
         let state = status.verdict.nodes.get(position).map(|node| node.state);
-        let clients =
-            status.beacon_nodes.as_ref().and_then(|nodes| nodes.operators.get(position)?.clients.first());
+        let clients = status
+            .beacon_nodes
+            .as_ref()
+            .and_then(|nodes| nodes.operators.get(position)?.main_clients.as_deref());
         let has_signed = peer.expected > 0 && (peer.is_me || peer.is_connected);
 
         rows.push([
@@ -273,9 +275,8 @@ fn operators(status: &NodeStatus) -> String {
             state_text(peer, state).to_owned(),
             if has_signed { percent(peer.signed as i128, peer.expected as i128) } else { "-".to_owned() },
             peer.ping_ms.map_or("-".to_owned(), |ms| format!("{ms} ms")),
-            // The status column has the beacon node's condition, which follows in parentheses.
-            clients.and_then(|it| it.split(" (").next()).unwrap_or("-").to_owned(),
-            peer.program.as_deref().map_or("-", version).to_owned(),
+            clients.unwrap_or("-").to_owned(),
+            peer.version.as_deref().or(peer.program.as_deref()).unwrap_or("-").to_owned(),
         ]);
     }
     columns(&rows, &[3, 4])
@@ -294,12 +295,6 @@ fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
         _ if peer.problem.is_some() && peer.late > peer.signed / 4 => "online, slow",
         _ => "online",
     }
-}
-
-/// Shortens a version string: `Phalanx 0.8.0 (0123abc)` becomes `0.8.0`. Other programs keep their name.
-fn version(program: &str) -> &str {
-    let without_commit = program.split(" (").next().unwrap_or(program);
-    without_commit.strip_prefix("Phalanx ").unwrap_or(without_commit)
 }
 
 #[cfg(test)]

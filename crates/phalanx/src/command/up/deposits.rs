@@ -90,7 +90,7 @@ fn wait_for_advice(
         }
         let chain = runtime.block_on(view.observe_chain(endpoints, &lock));
         let advised = funding::advise(&lock, &nodes, &chain.observations);
-        if let Some(text) = advice::backups_first(&advised, &nodes, &lacking) {
+        if let Some(text) = advice::backups_first(&advised, &nodes, &view.roster, &lacking) {
             terminal::say(&advice::with_lido_warning(&lock.definition, text))?;
             waits_for_backups = true;
             continue;
@@ -99,13 +99,20 @@ fn wait_for_advice(
         let blocker = match advised {
             Ok(advice) => {
                 let reader = if view.position() == Some(0) { Reader::Creator } else { Reader::Invitee };
-                return Ok(
-                    caution + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?
-                );
+                return Ok(caution
+                    + &advice::advice_text(
+                        &advice,
+                        &lock,
+                        &nodes,
+                        &view.roster,
+                        &chain.problems,
+                        reader,
+                        data,
+                    )?);
             }
             Err(blocker) => blocker,
         };
-        let text = caution + &advice::blocker_text(&blocker, &lock, &nodes, &chain.problems);
+        let text = caution + &advice::blocker_text(&blocker, &lock, &nodes, &view.roster, &chain.problems);
         delay = match blocker {
             Blocker::ForeignCredentials(_) | Blocker::Amounts(_) | Blocker::NoDeposit(_) => {
                 return Ok(text);

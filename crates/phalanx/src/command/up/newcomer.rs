@@ -59,7 +59,7 @@ pub(super) fn join(
     )
 }
 
-/// Prints the parameters of the cluster that this operator is joining, and the verification code. The code is a fingerprint of the change
+/// Reports the parameters of the cluster that this operator is joining, and the verification code. The code is a fingerprint of the change
 /// that admits this operator, and all operators must see the same code.
 ///
 /// Does not ask the operator to confirm the code. `phalanx fleet join` collects this output from several clusters, and asks once for all of
@@ -72,12 +72,9 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
             return Ok(());
         }
         let entry = admission.follow(|state| matches!(state, State::Open | State::Agreed)).await?;
-        terminal::say(&format!(
-            "{}{}{}",
-            params(&admission, &entry)?,
-            until::NUMBER,
-            fingerprint(&entry.id.0)
-        ))
+        let configuration = params(&admission, &entry)?;
+        crate::json::set_result(until::Terms { configuration, verification_code: fingerprint(&entry.id.0) });
+        anyhow::Ok(())
     };
     let shown = runtime.block_on(async { tokio::time::timeout(JOIN_TIMEOUT, show).await });
     runtime.shutdown_background();
@@ -214,10 +211,18 @@ fn params(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
         text::network(&after),
         entry.id
     )];
-    lines.extend(operators(lock, content, &after).iter().map(|line| format!("  {line}")));
-    lines.extend(whole_keys(&lock.definition, &after).iter().map(|warning| format!("warning: {warning}")));
+    lines.extend(
+        operators(lock, content, &after, &cluster::Roster::default()).iter().map(|line| format!("  {line}")),
+    );
+    lines.extend(
+        whole_keys(&lock.definition, &after, &cluster::Roster::default())
+            .iter()
+            .map(|warning| format!("warning: {warning}")),
+    );
     let of_cluster: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key).collect();
-    for sentence in admission.exit_record()?.in_words(lock, |key| of_cluster.contains(key)) {
+    for sentence in
+        admission.exit_record()?.in_words(lock, &cluster::Roster::default(), |key| of_cluster.contains(key))
+    {
         lines.push(format!("warning: in the current cluster, {sentence}"));
     }
     lines.push(format!("\nFee recipients, as reported by {author}:"));

@@ -212,7 +212,7 @@ impl Log {
         for (exit, keys) in changes {
             let validators = keys.len();
             let first = keys[0].to_string();
-            let signed_by = exit.signers_text();
+            let signed_by = exit.signers_text(&cluster::Roster::default());
             if exit.is_split(threshold) {
                 tracing::warn!(
                     topic = "exit",

@@ -51,7 +51,7 @@ impl Details {
             .warnings
             .entry(entry.id)
             .or_insert_with(|| (Instant::now(), warnings_of_state(context, pool, entry.content())));
-        let conflicts = warnings::conflicts(pool, entry, now);
+        let conflicts = warnings::conflicts(pool, entry, &context.host.roster(), now);
         lines.extend(of_state.iter().chain(&conflicts).map(|warning| format!("warning: {warning}")));
         lines
     }
@@ -111,5 +111,5 @@ fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content
 
 fn signed_exits(context: &Context, content: &Content, record: &ExitRecord) -> Vec<String> {
     let partial_exits = || ExitStore::partial(&context.config.data).by_validator();
-    warnings::signed_exits(&context.lock, content, context.me, record, partial_exits)
+    warnings::signed_exits(&context.lock, content, &context.host.roster(), context.me, record, partial_exits)
 }

@@ -110,7 +110,11 @@ impl Report {
                 Content::ReplaceOperator { .. } => ChangeKind::ReplaceOperator,
                 _ => ChangeKind::Other,
             },
-            title: entry.content().title(),
+            title: entry.content().title(&self.context.host.roster()),
+            action: match entry.content() {
+                Content::ReplaceOperator { .. } | Content::RemoveOperators { .. } => String::new(),
+                content => content.action().to_owned(),
+            },
             hash: entry.id.hex(),
             details: Vec::new(),
             author: name(entry.author),

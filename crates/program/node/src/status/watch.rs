@@ -48,7 +48,9 @@ pub(crate) async fn peers(
                 state.liveness.excuse(*peer);
             }
             state.pings =
-                readings.iter().filter_map(|(peer, read)| Some((*peer, read.last_round_trip?))).collect();
+                readings.iter().filter_map(|(peer, read)| Some((*peer, read.round_trip?))).collect();
+            state.is_reached_from_outside = host.is_reached_from_outside();
+            state.is_confined = Some(telemetry::usage::is_confined());
             // The brake mostly stops the peers too, and they are released one by one.
             state.withheld == Some(Reason::Brake)
                 || connected.iter().any(|peer| state.peers.says_unable(*peer))

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::words::count;
-use cluster::{GroupKey, Lock, OperatorName, shown_address};
+use cluster::{GroupKey, Lock, Roster, shown_address};
 use eth::{Address, Epoch, SignedVoluntaryExit, Spec, ValidatorRegistration, VoluntaryExit};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::{ExitRecord, Holder};
@@ -19,7 +19,7 @@ pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
 
 /// Returns a warning for each other suggested cluster change that conflicts with `entry`. Two changes conflict if they cannot be executed
 /// together, or if one may cancel the other.
-pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> {
+pub fn conflicts(pool: &SuggestionPool, entry: &Entry, roster: &Roster, now: u64) -> Vec<String> {
     let conflicts = |other: &&Entry| {
         let counts = match other.state(now) {
             State::Open | State::Agreed => true,
@@ -40,8 +40,8 @@ pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> 
         format!(
             "suggestion {} by {} ({}) {consequence}",
             other.id,
-            OperatorName::at(other.author.0),
-            other.content().title()
+            roster.name(other.author.0),
+            other.content().title(roster)
         )
     };
     pool.entries().into_iter().filter(conflicts).map(warning).collect()
@@ -54,6 +54,7 @@ pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> 
 pub fn signed_exits(
     lock: &Lock,
     content: &Content,
+    roster: &Roster,
     me: PeerIndex,
     record: &ExitRecord,
     partial_exits: impl FnOnce() -> Vec<(GroupKey, SignedVoluntaryExit)>,
@@ -68,7 +69,7 @@ pub fn signed_exits(
     }
     let Ok(Some(after)) = content.new_definition(lock) else { return Vec::new() };
 
-    let mut warnings = leaving_with_exit_files(lock, content, record);
+    let mut warnings = leaving_with_exit_files(lock, content, roster, record);
     if !content.removes(me) {
         let are_carried = reconfiguration::switch::carries_exits(lock.definition.threshold, after.threshold);
         warnings.extend(pending_exits(partial_exits(), are_carried));
@@ -78,7 +79,12 @@ pub fn signed_exits(
 
 /// Returns a warning for each leaving operator who holds exit files. Such a file is a fully signed exit, which its holder can publish at
 /// any time.
-fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) -> Vec<String> {
+fn leaving_with_exit_files(
+    lock: &Lock,
+    content: &Content,
+    roster: &Roster,
+    record: &ExitRecord,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     for (position, operator) in (0..=u8::MAX).zip(lock.operators().unwrap_or_default()) {
         let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
@@ -87,7 +93,7 @@ fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) 
             warnings.push(format!(
                 "{} is leaving with EXIT FILES and can still exit those validators at any time. If that operator runs your validator \
                  ejector, another operator must collect exit files now",
-                OperatorName::at(position)
+                roster.name(position)
             ));
         }
     }

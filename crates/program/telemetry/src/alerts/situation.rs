@@ -13,7 +13,7 @@ use diagnosis::risk::{Degradation, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
 use diagnosis::validator_status::{Stage, ValidatorSummary};
 use diagnosis::words::{capitalized, sentence};
-use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over, nicknames_first};
+use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over};
 use duty::{DutyKind, Reason};
 use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 use eth::{Slot, Spec};
@@ -148,11 +148,10 @@ impl<'a> Situation<'a> {
         );
         events.extend(sources.fees.iter().filter_map(lost_fee));
 
-        let names: Vec<String> = facts.nodes.iter().map(|node| node.operator.clone()).collect();
         let of_concerns =
             concerns.iter_mut().flat_map(|it| [&mut it.alert.title, &mut it.alert.help, &mut it.ending]);
         for text in of_concerns.chain(events.iter_mut().map(|(_, alert)| &mut alert.help)) {
-            *text = nicknames_first(text, &names);
+            *text = facts.roster.nicknames_first(text);
         }
 
         Situation {

@@ -21,10 +21,11 @@ fn the_operators_who_keep_the_cluster_from_the_fast_protocol_are_named() {
     let mut node = node(
         json!({ "peers": [{ "name": "bob" }, { "name": "eve", "operator": "operator 1 (north, eve)" }] }),
     );
-    assert_eq!(node.old_nodes(), ["this node"]);
+    assert!(node.old_nodes().is_empty());
 
-    node.metrics.old_peers = Some(vec!["eve".to_owned()]);
-    node.metrics.full_block_nodes = vec!["bob".to_owned()];
+    let protocol = node.status.protocol.insert(Default::default());
+    protocol.old_peers = vec!["eve".to_owned()];
+    protocol.full_block_nodes = vec!["bob".to_owned()];
     assert_eq!(node.old_nodes(), ["operator 1 (north, eve)"]);
     assert_eq!(node.full_block_nodes(), ["operator 0 (bob)"]);
 }

@@ -110,7 +110,11 @@ fn a_trusted_builder_is_shown_with_its_limit_its_unverified_keys_and_a_broken_pr
 fn operators_who_differ_on_builders_are_warned() {
     for (settings, level) in [(vec![false], GOOD), (vec![false, true], POOR)] {
         assert_eq!(
-            after(|probes| probes.node().metrics.builder_settings = settings).level("builders"),
+            after(|probes| {
+                let peer = |is_on| crate::status::Peer { builder_api: Some(is_on), ..Default::default() };
+                probes.node().status.peers = Vec::into_iter(settings).map(peer).collect();
+            })
+            .level("builders"),
             level
         );
     }
@@ -123,8 +127,9 @@ fn a_blocks_time_and_size_follow_the_protocol_and_the_fork() {
             let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
             probes.schedule_gloas().now = now;
             probes.member().peers.as_mut().expect("peers")[0].reach = Reach::Connected(ms(80));
-            probes.node().metrics.old_peers = Some(names(old));
-            probes.node().metrics.full_block_nodes = names(full);
+            let protocol = probes.node().status.protocol.insert(Default::default());
+            protocol.old_peers = names(old);
+            protocol.full_block_nodes = names(full);
         })
     };
 

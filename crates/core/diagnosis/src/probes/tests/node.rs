@@ -5,13 +5,12 @@ use serde_json::json;
 use super::*;
 use crate::probes::machine::Proxy;
 use crate::probes::network::PortBlocker;
-use crate::probes::running_node::Pings;
 use crate::probes::signers::Passwords;
 use crate::readiness::Readiness;
 use crate::status::Subject;
 
 fn with_readiness(readiness: Readiness) -> Found {
-    after(|probes| probes.node().metrics.readiness = Some(readiness as i64))
+    after(|probes| probes.node().status.ready.code = readiness as i64)
 }
 
 #[test]
@@ -76,13 +75,14 @@ fn signers_are_graded_by_the_validators_that_they_cover_together() {
     assert_eq!([1, 2].map(of_passwords), [POOR, GOOD]);
 }
 
+fn pinged(is_responding: bool) -> crate::status::Peer {
+    crate::status::Peer { name: "bob".to_owned(), ping_ms: is_responding.then_some(7), ..Default::default() }
+}
+
 #[test]
 fn only_peers_prove_that_the_port_is_open() {
     let with_pings = |responses: &[bool]| {
-        let ping = |(peer, is_responding): (usize, &bool)| {
-            (peer.to_string(), Pings { is_responding: *is_responding, round_trip: None })
-        };
-        after(|probes| probes.node().metrics.pings = responses.iter().enumerate().map(ping).collect())
+        after(|probes| probes.node().status.peers = responses.iter().copied().map(pinged).collect())
     };
 
     with_pings(&[true, true]).assert("port", GOOD, "all peers are connected");
@@ -90,7 +90,7 @@ fn only_peers_prove_that_the_port_is_open() {
     for responses in [&[][..], &[false]] {
         with_pings(responses).assert("port", POOR, "from outside. Open the port");
     }
-    after(|probes| probes.node().metrics.is_reached_from_outside = true).assert(
+    after(|probes| probes.node().status.node.is_reached_from_outside = true).assert(
         "port",
         GOOD,
         "has connected",
@@ -125,21 +125,22 @@ fn a_peer_counts_only_if_the_running_node_is_connected_to_it() {
 fn a_round_trip_counts_only_while_the_peer_responds() {
     let mut node = RunningNode::default();
     for (is_responding, expected) in [(true, Some(ms(7))), (false, None)] {
-        node.metrics.pings.insert("bob".to_owned(), Pings { is_responding, round_trip: Some(ms(7)) });
+        node.status.peers = vec![pinged(is_responding)];
         assert_eq!(node.round_trip("bob"), expected);
     }
 }
 
 #[test]
 fn the_port_and_peers_of_a_waiting_node_are_not_checked() {
-    let waiting = with_readiness(Readiness::BeaconNodeDown);
+    let waiting = after(|probes| *probes.node() = RunningNode::waiting(None));
     waiting.assert("verdict", WRONG, "still waiting for a beacon node");
     assert_eq!(waiting.level("port"), None);
 
     let has_started = after(|probes| {
-        probes.node().metrics.readiness = Some(Readiness::BeaconNodeDown as i64);
-        probes.node().status =
-            serde_json::from_value(json!({ "peers": [{ "name": "bob" }] })).expect("a status");
+        probes.node().status = serde_json::from_value(
+            json!({ "ready": { "code": Readiness::BeaconNodeDown as i64 }, "peers": [{ "name": "bob" }] }),
+        )
+        .expect("a status");
     });
     assert_eq!([has_started.level("port"), with_readiness(Readiness::ClockWrong).level("port")], [POOR; 2]);
 }

@@ -61,7 +61,8 @@ impl CheckedChange {
         keys: Option<FullKeys>,
     ) -> anyhow::Result<CheckedChange> {
         let lock = &pending_changes.lock;
-        let (mut lines, mut warnings) = import::describe(import, on_chain)?;
+        let (mut lines, mut warnings) =
+            import::describe(import, on_chain, pending_changes.roster(&approver.running))?;
         let before = lock.validators.len();
         lines.insert(0, format!("validators: {before} → {}", before + import.validators.len()));
         warnings.extend(burn::validator_warnings(

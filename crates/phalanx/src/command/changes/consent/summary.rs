@@ -8,7 +8,6 @@ use qbft::PeerIndex;
 use reconfiguration::Content;
 
 use super::CheckedSuggestion;
-use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::screen;
 use crate::command::fee_recipient::has_several_new_recipients;
 
@@ -38,12 +37,12 @@ impl Consequence {
 
 impl CheckedSuggestion<'_> {
     pub(in crate::command) fn summary(&self) -> anyhow::Result<Summary> {
-        let nicknames = Nicknames::new(self.checked.operators.clone());
+        let roster = &self.checked.roster;
         let lock = &self.pending_changes.lock;
         let content = self.entry.content();
         let mut consequences = Vec::new();
         if self.new.is_none() {
-            let author = nicknames.person(self.entry.author.0.into());
+            let author = roster.person(self.entry.author.0.into());
             consequences.push(Consequence::of_cluster(format!("suggested by {author}")));
         }
         consequences.extend(self.for_validators().into_iter().map(Consequence::of_validators));
@@ -66,18 +65,23 @@ impl CheckedSuggestion<'_> {
             Content::Fees { .. } | Content::ExitFiles { .. } | Content::Validators(_) => {}
             _ => {
                 if let Some(after) = content.new_definition(lock)? {
-                    lines.extend(self.for_operators(&nicknames, &after));
+                    lines.extend(self.for_operators(&after));
                     warnings.extend(screen::lost_margin(&lock.definition, &after));
                 }
             }
         }
         lines.extend(self.checked.notes.clone());
         let pool = self.pending_changes.pool();
-        warnings.extend(setup::suggestion::warnings::conflicts(pool, &self.entry, store::clock::unix_now()));
+        warnings.extend(setup::suggestion::warnings::conflicts(
+            pool,
+            &self.entry,
+            roster,
+            store::clock::unix_now(),
+        ));
         warnings.iter().for_each(|warning| crate::json::add_warning(warning));
-        lines.extend(warnings.iter().map(|warning| format!("warning: {}", nicknames.apply(warning))));
+        lines.extend(warnings.iter().map(|warning| format!("warning: {}", roster.by_person(warning))));
         consequences.extend(lines.into_iter().map(Consequence::of_cluster));
-        Ok(Summary { kind: kind(content), consequences })
+        Ok(Summary { kind: content.action(), consequences })
     }
 
     /// Describes each effect that the suggested cluster change has on validators, such as a new gas limit. Maps each description to the
@@ -116,13 +120,13 @@ impl CheckedSuggestion<'_> {
     }
 
     /// Describes which operators leave and join, and how that changes the threshold.
-    fn for_operators(&self, nicknames: &Nicknames, after: &Definition) -> Vec<String> {
+    fn for_operators(&self, after: &Definition) -> Vec<String> {
         let lock = &self.pending_changes.lock;
         let content = self.entry.content();
         let mut lines = Vec::new();
         for position in (0..=u8::MAX).take(lock.definition.operators.len()) {
             if content.removes(PeerIndex(position)) {
-                lines.push(format!("{} leaves", nicknames.person(position.into())));
+                lines.push(format!("{} leaves", self.checked.roster.person(position.into())));
             }
         }
         for (_, newcomer) in content.newcomers(lock) {
@@ -137,22 +141,6 @@ impl CheckedSuggestion<'_> {
         }
         lines.extend(screen::signers(&lock.definition, after));
         lines
-    }
-}
-
-fn kind(content: &Content) -> &'static str {
-    match content {
-        Content::Fees { .. } => "change the fee recipient or gas limit",
-        Content::Exit { .. } => "exit validators",
-        Content::ExitFiles { .. } => "create exit files for the author",
-        Content::Builders(_) => "set the builder list",
-        Content::Validators(_) => "add validators",
-        Content::ImportValidators(_) => "import existing validators",
-        Content::RemoveValidators(_) => "remove validators",
-        Content::NewShares => "reshare the keys",
-        Content::ReplaceOperator { .. } => "replace an operator",
-        Content::AddOperators(_) => "add operators",
-        Content::RemoveOperators { .. } => "remove operators",
     }
 }
 

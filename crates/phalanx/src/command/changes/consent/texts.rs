@@ -73,17 +73,14 @@ pub(in crate::command::changes) fn describe_next_steps(
         }
         return "Enough operators have approved, so the nodes will apply the change. Follow the progress with `phalanx status`.".to_owned();
     }
-    let approvers = if still_needed >= missing.len() {
-        screen::names(&missing)
-    } else {
-        format!("any {still_needed} of {}", screen::names(&missing))
-    };
+    let names = screen::names(&missing, &pending_changes.known_roster());
+    let approvers =
+        if still_needed >= missing.len() { names } else { format!("any {still_needed} of {names}") };
     let instruction = if missing.contains(&pending_changes.pool().me()) {
         "Run this here, and ask the others to run it"
     } else {
         "Ask them to run this"
     };
-    let approvers = pending_changes.with_nicknames(&approvers);
     let mut text = format!(
         "The change will be applied once it is approved by {approvers}.\n{instruction} on their own nodes:\n  phalanx approve {id}"
     );

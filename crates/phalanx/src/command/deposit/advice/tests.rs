@@ -42,7 +42,8 @@ fn unpaid_text(lock: &Lock, nodes: &[NodeState], reader: Reader, data: &Path) ->
         queue: Some(Vec::new()),
     };
     let advice = cluster::funding::advise(lock, nodes, &[empty]).expect("all is in order");
-    let text = advice_text(&advice, lock, nodes, &[], reader, data).expect("the files can be written");
+    let text = advice_text(&advice, lock, nodes, &Roster::default(), &[], reader, data)
+        .expect("the files can be written");
     text.replace(&data.display().to_string(), ".")
 }
 
@@ -64,7 +65,15 @@ fn the_first_operator_is_shown_one_file_and_the_others_none() {
 fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
     let (lock, data) = cluster(&[]);
     let last_line = |nodes: &[NodeState]| {
-        let text = advice_text(&Advice::default(), &lock, nodes, &[], Reader::Requester, data.path());
+        let text = advice_text(
+            &Advice::default(),
+            &lock,
+            nodes,
+            &Roster::default(),
+            &[],
+            Reader::Requester,
+            data.path(),
+        );
         text.expect("no file is needed").lines().last().expect("a line").to_owned()
     };
 
@@ -82,16 +91,17 @@ fn missing_backups_come_before_every_payment_and_before_nothing_else() {
     let unpaid = Advice { unpaid: vec![GroupKey(eth::PublicKeyBytes([1; 48]))], ..Advice::default() };
     let lacking = [1_u8, 3].map(OperatorName::at);
     for advised in [Ok(unpaid.clone()), Err(Blocker::NoDeposit(Box::new(unpaid)))] {
-        let text = backups_first(&advised, &READY, &lacking).expect("a payment is withheld");
+        let text =
+            backups_first(&advised, &READY, &Roster::default(), &lacking).expect("a payment is withheld");
         assert!(
             text.contains("BACKUPS FIRST: do not deposit") && text.contains("by operators 1 and 3."),
             "{text}"
         );
-        assert_eq!(backups_first(&advised, &READY, &[]), None);
+        assert_eq!(backups_first(&advised, &READY, &Roster::default(), &[]), None);
         assert!(unreported_backups(&advised, &lacking).contains("ask operators 1 and 3 to confirm"));
     }
     for advised in [Ok(Advice::default()), Err(Blocker::TooFewNodes)] {
-        assert_eq!(backups_first(&advised, &READY, &lacking), None);
+        assert_eq!(backups_first(&advised, &READY, &Roster::default(), &lacking), None);
         assert_eq!(unreported_backups(&advised, &lacking), "");
     }
 }
@@ -105,7 +115,8 @@ fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
     lock.definition.fork_version = eth::Version([0; 4]);
     let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
     let rejection =
-        advice_text(&advice, &lock, &READY, &[], Reader::Requester, data.path()).expect_err("it is refused");
+        advice_text(&advice, &lock, &READY, &Roster::default(), &[], Reader::Requester, data.path())
+            .expect_err("it is refused");
     assert!(crate::errors::in_full(&rejection).contains("the stake would be lost"), "{rejection:#}");
 }
 
@@ -168,14 +179,17 @@ fn problems_and_other_credentials_are_named_with_each_payment() {
     };
     let problems = ["the first is down".to_owned()];
     let requested =
-        advice_text(&advice, &lock, &READY, &problems, Reader::Requester, data.path()).expect("a text");
+        advice_text(&advice, &lock, &READY, &Roster::default(), &problems, Reader::Requester, data.path())
+            .expect("a text");
     let foreign = blocker_text(
         &Blocker::ForeignCredentials(advice.other_credentials.clone()),
         &lock,
         &READY,
+        &Roster::default(),
         &problems,
     );
-    let unsigned = blocker_text(&Blocker::NoDeposit(Box::new(advice)), &lock, &READY, &problems);
+    let unsigned =
+        blocker_text(&Blocker::NoDeposit(Box::new(advice)), &lock, &READY, &Roster::default(), &problems);
     for text in [&requested, &foreign, &unsigned] {
         assert!(text.contains("the first is down") && text.contains("0x0303030303"), "{text}");
     }
@@ -226,7 +240,8 @@ fn nobody_is_advised_to_pay_for_a_lido_validator() {
         let top_up = TopUp { key, paid: GWEI, missing: 31 * GWEI, is_registered: true };
         let partial = Advice { top_ups: vec![top_up], ..Advice::default() };
         assert_requests_no_payment(
-            &advice_text(&partial, &lock, &nodes, &[], Reader::Requester, data.path()).expect("a text"),
+            &advice_text(&partial, &lock, &nodes, &Roster::default(), &[], Reader::Requester, data.path())
+                .expect("a text"),
         );
         assert!(!Split::of(&partial, &lock).has_next_step());
 
@@ -236,6 +251,7 @@ fn nobody_is_advised_to_pay_for_a_lido_validator() {
             &Blocker::NoDeposit(Box::new(unsigned)),
             &lock,
             &nodes,
+            &Roster::default(),
             &[],
         ));
     }
@@ -263,8 +279,8 @@ fn a_top_up_names_its_amount_and_no_file() {
     let key = lock.validators[0].group_key;
     let top_up = TopUp { key, paid: 31 * GWEI, missing: 2 * GWEI, is_registered: true };
     let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
-    let text =
-        advice_text(&advice, &lock, &READY, &[], Reader::Requester, data.path()).expect("no file is written");
+    let text = advice_text(&advice, &lock, &READY, &Roster::default(), &[], Reader::Requester, data.path())
+        .expect("no file is written");
     assert!(text.contains("add 2 ETH in a single deposit") && text.contains("Validator actions"), "{text}");
     assert!(text.contains(POOLS) && !text.contains(".json"), "{text}");
 }
