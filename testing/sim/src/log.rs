@@ -132,6 +132,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::SharesContradicted(are_contradicted) => ("contradicted", None, u64::from(*are_contradicted)),
         Input::GathersProofs(gathers_proofs) => ("gathers proofs", None, u64::from(*gathers_proofs)),
         Input::TakesBuilders(takes_builders) => ("takes builders", None, u64::from(*takes_builders)),
+        Input::SharesConfirmed(are_confirmed) => ("confirmed", None, u64::from(*are_confirmed)),
         Input::DoubtedPeers(peers) => ("doubted", None, peers.len() as u64),
         Input::Slashed(slashed) => ("slashed", None, slashed.len() as u64),
         Input::Builders(list) => ("builders", None, list.builders.len() as u64),

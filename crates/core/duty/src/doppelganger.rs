@@ -17,6 +17,9 @@
 //! A peer that is about to switch to new shares does not count towards that threshold. It will stop using the old shares, whereas this node
 //! would carry on.
 //!
+//! A quiet chain ends the wait only while the shares are confirmed as current. The nodes with newer shares may just be offline, and if old
+//! and new shares both sign, the validator can get slashed.
+//!
 //! If all operators restore backups from before a removal of validators, only the chain shows the removal: some validators keep attesting
 //! while the others are silent. The former are *barred*. They never pass for being quiet, because their new client may just have an outage.
 
@@ -60,6 +63,7 @@ pub struct DoppelgangerCheck {
     found: BTreeSet<GroupKey>,
     restore: Option<RestoreWait>,
     has_signing_peers: bool,
+    trusts_inactive: bool,
 }
 
 #[derive(Debug)]
@@ -90,6 +94,7 @@ struct RestoreWait {
     verified: BTreeMap<PeerIndex, Epoch>,
     /// The peers that may be about to switch to new key shares.
     doubted: BTreeSet<PeerIndex>,
+    are_shares_confirmed: bool,
     /// The first epoch of the current run of searched epochs in which every operator ran this node's lock.
     confirmed_from: Epoch,
     /// The validators that have attested since the wait began, each with its latest run of consecutive epochs.
@@ -166,6 +171,7 @@ impl DoppelgangerCheck {
             found: BTreeSet::new(),
             restore: None,
             has_signing_peers: false,
+            trusts_inactive: false,
         })
     }
 
@@ -176,9 +182,23 @@ impl DoppelgangerCheck {
             quiet_from: self.next,
             verified: BTreeMap::new(),
             doubted: BTreeSet::new(),
+            are_shares_confirmed: false,
             confirmed_from: self.next,
             attested: BTreeMap::new(),
         });
+    }
+
+    /// Declares that a ceremony has made all keys. After a restore, a validator that is not active yet then counts as quiet, because no
+    /// other client can be waiting for its activation.
+    pub fn rule_out_full_keys(&mut self) {
+        self.trusts_inactive = self.is_restored();
+    }
+
+    /// Sets whether all peers, or the operator, confirm that the restored key shares are current.
+    pub fn confirm_shares(&mut self, are_confirmed: bool) {
+        if let Some(restore) = &mut self.restore {
+            restore.are_shares_confirmed = are_confirmed;
+        }
     }
 
     /// Lets all validators pass that are not in `unchecked`.
@@ -272,10 +292,16 @@ impl DoppelgangerCheck {
         liveness: Option<&Liveness>,
         on_duty: impl Iterator<Item = GroupKey>,
     ) -> BTreeSet<GroupKey> {
+        // With shares in doubt, neither a quiet validator nor a live one proves anything.
+        let liveness =
+            liveness.filter(|_| self.restore.as_ref().is_none_or(|restore| restore.are_shares_confirmed));
         let is_known = self.requested.take() == Some(true) && liveness.is_some();
-        let none = Liveness::default();
-        let liveness = liveness.unwrap_or(&none);
-        let Liveness { live, inactive } = liveness;
+
+        let mut liveness = liveness.cloned().unwrap_or_default();
+        if self.trusts_inactive {
+            liveness.inactive.clear();
+        }
+        let Liveness { live, inactive } = &liveness;
         let epoch = self.next;
         self.next = after(epoch);
 
@@ -283,7 +309,7 @@ impl DoppelgangerCheck {
         found.extend(live);
         found.retain(|key| self.holds(key));
 
-        self.assess_restore(epoch, is_known, liveness, on_duty);
+        self.assess_restore(epoch, is_known, &liveness, on_duty);
 
         let (next, needed_epochs) = (self.next, self.needed_epochs);
         self.unchecked.retain(|key, validator| {

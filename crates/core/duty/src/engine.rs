@@ -316,6 +316,7 @@ impl Engine {
                 self.set_shares_contradicted(are_contradicted, out)
             }
             Input::DoubtedPeers(peers) => self.doubt_peers(peers),
+            Input::SharesConfirmed(are_confirmed) => self.confirm_shares(are_confirmed),
             Input::Resolved(duties) => self.handle_epoch_duties(duties, out),
             Input::ResolveFailed(epoch) => self.schedule.note_lack(&self.window, self.now, epoch, true),
             Input::Head { source, head } => self.handle_head_event(source, head, out),

@@ -49,6 +49,8 @@ pub enum Input {
     /// of a coming switch, so the node would keep signing with the old shares after the peers had switched. The listed peers therefore do
     /// not count.
     DoubtedPeers(BTreeSet<PeerIndex>),
+    /// Whether all peers, or the operator, confirm that restored key shares are current. Until then, no epoch counts as quiet.
+    SharesConfirmed(bool),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
     /// The duties of an epoch, as the beacon node reports them.

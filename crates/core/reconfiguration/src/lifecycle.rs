@@ -82,6 +82,8 @@ pub struct Lifecycle {
     /// A node restored from a backup starts signing once it sees enough peers sign with the same set of key shares. These peers do not
     /// count towards that, because they may be about to switch to new shares.
     doubted: BTreeSet<PeerIndex>,
+    /// The value last sent with [`Action::PassSharesConfirmed`].
+    are_shares_confirmed: bool,
 }
 
 /// A node's turn to restart, either to load a new cluster lock or to turn its sandbox off or on. Nodes restart in different slots, so that
@@ -125,6 +127,7 @@ impl Lifecycle {
             brake_sent_to_engine: BrakeRecord::default(),
             is_engine_stopped: false,
             doubted: BTreeSet::new(),
+            are_shares_confirmed: false,
         }
     }
 
@@ -310,9 +313,8 @@ impl Lifecycle {
         }
     }
 
-    /// If this node was restored from a backup, determines whether the cluster still uses the restored key shares. Stores the result in
-    /// `step.findings.restored` and `step.doubts_shares`.
-    fn assess_restored_shares(&self, facts: &Facts<'_>, step: &mut Step) {
+    /// If this node was restored from a backup, determines whether the cluster still uses the restored key shares.
+    fn assess_restored_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         if !self.is_restored {
             return;
         }
@@ -330,7 +332,11 @@ impl Lifecycle {
             facts.disk.confirmed_at,
             facts.unix_s,
         );
-        step.doubts_shares = verdict != RestoredShares::Confirmed;
+
+        let are_confirmed = verdict == RestoredShares::Confirmed;
+        if std::mem::replace(&mut self.are_shares_confirmed, are_confirmed) != are_confirmed {
+            step.actions.push(Action::PassSharesConfirmed(are_confirmed));
+        }
         step.findings.restored = Some(verdict);
     }
 

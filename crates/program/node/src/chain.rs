@@ -125,11 +125,6 @@ pub(crate) struct ChainState {
     new_exits: Notify,
     /// Whether a beacon node has reported that none of the cluster's validators is active.
     pub(crate) is_idle: AtomicBool,
-    /// Whether the node was restored from a backup whose key shares the cluster might have replaced since. If so, an epoch without
-    /// attestations is not enough to pass the doppelganger check: the nodes that hold the replacement shares may just be offline.
-    pub(crate) doubts_shares: AtomicBool,
-    /// Set after a restore of keys that only a ceremony has made. A validator that is not active yet then counts as quiet.
-    pub(crate) trusts_inactive: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
     /// The latest head block for which each beacon node has announced whether it has the execution payload (Gloas). The `bool` is true if

@@ -70,6 +70,7 @@ impl Line {
                 Line::Brake { slashed, acknowledged, evidence, acknowledged_until }
             }
             Input::SharesContradicted(are_contradicted) => Line::SharesContradicted(*are_contradicted),
+            Input::SharesConfirmed(are_confirmed) => Line::SharesConfirmed(*are_confirmed),
             Input::DoubtedPeers(peers) => Line::DoubtedPeers(peers.iter().map(|peer| peer.0).collect()),
             Input::Leave => Line::Leave,
             Input::Builders(builders) => Line::Builders(builders.clone()),
@@ -198,6 +199,7 @@ impl Line {
             Line::Tick => Input::Tick,
             Line::Leave => Input::Leave,
             Line::SharesContradicted(are_contradicted) => Input::SharesContradicted(are_contradicted),
+            Line::SharesConfirmed(are_confirmed) => Input::SharesConfirmed(are_confirmed),
             Line::DoubtedPeers(peers) => Input::DoubtedPeers(peers.into_iter().map(PeerIndex).collect()),
             Line::Builders(builders) => Input::Builders(builders),
             Line::GathersProofs(gathers_proofs) => Input::GathersProofs(gathers_proofs),

@@ -213,7 +213,12 @@ impl Actor {
             );
         }
         let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
-        let engine = engine.restored(header.is_restored).checking_only(header.unchecked.as_ref());
+        let mut engine = engine
+            .restored(header.is_restored)
+            .with_ceremony_keys(header.has_ceremony_keys)
+            .checking_only(header.unchecked.as_ref())
+            .barring(&header.barred);
+        engine.confirm_shares(!header.doubts_shares);
         let engine = if header.checks_gaps { engine.checking_gaps(header.last_attested) } else { engine };
         Ok(Actor {
             engine,
@@ -412,6 +417,8 @@ fn shown(input: &Input) -> String {
             "peers report that this node's key shares were replaced".to_owned()
         }
         Input::SharesContradicted(false) => "peers no longer dispute this node's key shares".to_owned(),
+        Input::SharesConfirmed(true) => "the restored key shares are confirmed".to_owned(),
+        Input::SharesConfirmed(false) => "the restored key shares are in doubt".to_owned(),
         Input::DoubtedPeers(peers) => format!("{} peers cannot confirm the restored key shares", peers.len()),
         Input::Slashed(slashed) => format!("the beacon node reports {} slashed validators", slashed.len()),
         Input::GathersProofs(true) => "selection proofs wait for all nodes".to_owned(),

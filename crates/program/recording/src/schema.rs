@@ -45,6 +45,13 @@ pub(super) struct Header {
     /// rules after a restore.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
+    /// Whether restored key shares start in doubt. Recordings without this field have an unknown liveness in place of the doubt.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) doubts_shares: bool,
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) has_ceremony_keys: bool,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) barred: BTreeSet<GroupKey>,
     /// The validators that the doppelganger check covers, unless it covers all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unchecked: Option<BTreeSet<GroupKey>>,
@@ -192,6 +199,7 @@ pub(crate) enum Line {
     TakesBuilders(bool),
     GathersProofs(bool),
     DoubtedPeers(BTreeSet<u8>),
+    SharesConfirmed(bool),
     Slashed(BTreeSet<ValidatorIndex>),
     Resolved(Box<Duties>),
     ResolveFailed(Epoch),

@@ -74,6 +74,8 @@ pub struct RecorderConfig {
     /// True if the node runs its doppelganger check because it was restored from a backup. The recorder only copies this to each file's
     /// header, so that a replay can configure the engine the same way.
     pub is_restored: bool,
+    pub has_ceremony_keys: bool,
+    pub barred: std::collections::BTreeSet<cluster::GroupKey>,
     /// The validators that the doppelganger check covers. `None` stands for all.
     pub unchecked: Option<std::collections::BTreeSet<cluster::GroupKey>>,
     /// Whether the engine runs the gap check.
@@ -331,6 +333,9 @@ impl Writer {
             trusts_ledger: *trusts_ledger || next_job != 0,
             doppelganger_epochs: self.config.doppelganger_epochs,
             is_restored: self.config.is_restored,
+            doubts_shares: self.config.is_restored,
+            has_ceremony_keys: self.config.is_restored && self.config.has_ceremony_keys,
+            barred: self.config.barred.clone(),
             unchecked: self.config.unchecked.clone(),
             checks_gaps: self.config.checks_gaps,
             last_attested: self.config.last_attested,
@@ -401,6 +406,7 @@ impl Writer {
             }
             Line::Brake { .. } => drop(self.context.insert("brake".to_owned(), packed()?)),
             Line::SharesContradicted(_) => drop(self.context.insert("shares".to_owned(), packed()?)),
+            Line::SharesConfirmed(_) => drop(self.context.insert("confirmed".to_owned(), packed()?)),
             Line::DoubtedPeers(_) => drop(self.context.insert("doubted".to_owned(), packed()?)),
             Line::Slashed(_) => drop(self.context.insert("slashed".to_owned(), packed()?)),
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),

@@ -50,7 +50,7 @@ pub fn expected(case: Case) -> Expected {
         Case::Rejection(rejection) => of_rejection(rejection)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
         Case::Input(InputKind::Builders) => Expected::Unreached("only scenarios list builders"),
-        Case::Input(InputKind::SharesContradicted | InputKind::DoubtedPeers) => {
+        Case::Input(InputKind::SharesContradicted | InputKind::DoubtedPeers | InputKind::SharesConfirmed) => {
             Expected::Unreached("only lives have several key shares")
         }
         Case::Input(InputKind::Leave) => {

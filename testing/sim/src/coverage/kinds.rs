@@ -41,6 +41,7 @@ kinds! {
         Input::Brake(_) => Brake,
         Input::SharesContradicted(_) => SharesContradicted,
         Input::DoubtedPeers(_) => DoubtedPeers,
+        Input::SharesConfirmed(_) => SharesConfirmed,
         Input::Slashed(_) => Slashed,
         Input::Resolved(_) => Resolved,
         Input::ResolveFailed(_) => ResolveFailed,

@@ -153,8 +153,7 @@ impl World {
             while !check.is_over()
                 && let Some(requested) = check.due(now, &self.window)
             {
-                let is_doubted = check.is_restored() && process.doubts_shares;
-                let liveness = self.liveness(disk.lock, requested).filter(|_| !is_doubted);
+                let liveness = self.liveness(disk.lock, requested);
                 check.note_request(true);
                 check.assess(liveness.as_ref(), lock.validators.iter().copied().map(key));
             }

@@ -72,7 +72,6 @@ impl World {
             brake: brake.record(),
             leaves_after: machine.disk.leaves_after,
         });
-        process.doubts_shares = step.doubts_shares && self.flaw != Some(Flaw::TrustsQuietChain);
         process.shares = step.findings.shares.clone();
         let are_all_here = step.findings.locks.values().all(|lock| *lock == PeerLock::Same);
         process.confirming = if are_all_here { confirming } else { Vec::new() };
@@ -190,6 +189,11 @@ impl World {
             Action::PassDoubtedPeers(peers) => {
                 if let Some(check) = &mut process.check {
                     check.doubt_peers(peers);
+                }
+            }
+            Action::PassSharesConfirmed(are_confirmed) => {
+                if let Some(check) = &mut process.check {
+                    check.confirm_shares(are_confirmed || self.flaw == Some(Flaw::TrustsQuietChain));
                 }
             }
             Action::VerifyNext => process.is_next_verified = true,

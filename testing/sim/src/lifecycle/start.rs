@@ -100,6 +100,7 @@ impl World {
         if let Some(check) = &mut check {
             if precautions.is_restored {
                 check.wait_after_restore();
+                check.confirm_shares(self.flaw == Some(super::Flaw::TrustsQuietChain));
             }
             disk.unchecked.iter().for_each(|listed| check.limit_to(listed));
             check.bar(&disk.barred);
@@ -114,7 +115,6 @@ impl World {
             expiry: None,
             is_next_verified: false,
             has_bundle_at_peer: false,
-            doubts_shares: precautions.is_restored,
             confirming: Vec::new(),
             shares: SharesState::Current,
             is_contradicted: false,

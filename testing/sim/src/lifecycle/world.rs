@@ -157,7 +157,6 @@ pub(super) struct Process {
     pub(super) expiry: Option<Epoch>,
     pub(super) is_next_verified: bool,
     pub(super) has_bundle_at_peer: bool,
-    pub(super) doubts_shares: bool,
     /// The other operators that ran this node's lock at its last step, each with the number of its disk.
     pub(super) confirming: Vec<(usize, usize)>,
     pub(super) shares: SharesState,

@@ -25,6 +25,21 @@ impl Engine {
         self
     }
 
+    /// Sets whether a ceremony has made all keys, so that nobody has the full ones. Call this after [`restored`](Engine::restored).
+    pub fn with_ceremony_keys(mut self, are_all: bool) -> Engine {
+        if let Some(check) = self.doppelganger.as_mut().filter(|_| are_all) {
+            check.rule_out_full_keys();
+        }
+        self
+    }
+
+    /// Has the effect of [`Input::SharesConfirmed`](crate::Input::SharesConfirmed).
+    pub fn confirm_shares(&mut self, are_confirmed: bool) {
+        if let Some(check) = &mut self.doppelganger {
+            check.confirm_shares(are_confirmed);
+        }
+    }
+
     /// Limits a running doppelganger check to these validators, as stored by [`Output::StoreUnchecked`]. With `None`, it covers all.
     pub fn checking_only(mut self, unchecked: Option<&BTreeSet<GroupKey>>) -> Engine {
         if let Some((check, unchecked)) = self.doppelganger.as_mut().zip(unchecked) {

@@ -310,11 +310,44 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
     assert!(watched.contains(&SyncMessage) && watched.contains(&PayloadAttestation), "{watched:?}");
 }
 
-/// A restored node whose keys are from a ceremony.
-fn restored() -> Node {
+fn unconfirmed() -> Node {
     let mut node = checking();
     node.engine = node.engine.restored(true).checking_only(Some(&BTreeSet::new()));
     node
+}
+
+fn restored() -> Node {
+    let mut node = unconfirmed();
+    node.step(Input::SharesConfirmed(true));
+    node
+}
+
+#[test]
+fn after_a_restore_only_epochs_with_confirmed_shares_are_quiet() {
+    let mut node = unconfirmed();
+    (2..5).for_each(|epoch| assert!(!deletes_marker(&report(&mut node, epoch, Some(false)))));
+
+    for (epoch, are_confirmed) in [(5, true), (6, false), (7, true)] {
+        node.step(Input::SharesConfirmed(are_confirmed));
+        assert!(!deletes_marker(&report(&mut node, epoch, Some(false))), "{epoch}");
+    }
+    assert!(deletes_marker(&report(&mut node, 8, Some(false))));
+}
+
+#[test]
+fn with_shares_in_doubt_a_live_validator_shows_no_removal() {
+    let mut node = unconfirmed();
+    (2..6).for_each(|epoch| _ = report_on_chain(&mut node, epoch, &[6]));
+    assert!(node.engine.waits_after_restore() && node.engine.barred().is_empty());
+}
+
+#[test]
+fn only_restored_ceremony_keys_do_not_wait_for_their_activation() {
+    for (mut node, passes) in [(restored(), true), (checking(), false)] {
+        node.engine = node.engine.with_ceremony_keys(true);
+        report_inactive(&mut node, 2, &[6]);
+        assert_eq!(deletes_marker(&report_inactive(&mut node, 3, &[6])), passes);
+    }
 }
 
 /// The peer attests in the slot, with its share of the node's lock or with another one. The outputs include those of the workers.
@@ -408,6 +441,7 @@ fn signatures_of_different_epochs_do_not_add_up_and_a_quiet_chain_ends_the_wait(
 fn a_restore_does_not_end_the_check_of_split_keys_that_are_still_queued() {
     let mut node = checking();
     node.engine = node.engine.restored(true);
+    node.step(Input::SharesConfirmed(true));
     report_inactive(&mut node, 2, &[6]);
 
     let ended = report_inactive(&mut node, 3, &[6]);

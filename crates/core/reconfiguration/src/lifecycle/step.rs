@@ -19,15 +19,16 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the node must call `Lifecycle::step` again, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether the key shares were restored from a backup, and neither the peers nor the operator have confirmed that the cluster still
-    /// uses them.
-    ///
-    /// While this is true, epochs without attestations do not count towards passing the doppelganger check. Nodes with newer shares could
-    /// just be offline. When they returned, old and new shares would both sign, and the validators could be slashed.
-    pub doubts_shares: bool,
     /// The status of the node's cluster lock and key shares, such as whether the shares are about to expire. It is only shown to the
     /// operator, and no decision depends on it.
     pub findings: Findings,
+}
+
+impl Step {
+    /// Whether the key shares were restored from a backup, and neither the peers nor the operator confirm that the cluster still uses them.
+    pub fn doubts_shares(&self) -> bool {
+        self.findings.restored.as_ref().is_some_and(|verdict| *verdict != crate::RestoredShares::Confirmed)
+    }
 }
 
 /// An action that `Lifecycle::step` returns for the node to execute, such as restarting or deleting old key shares.
@@ -50,6 +51,8 @@ pub enum Action {
     ///
     /// This action is sent once each time the set of peers changes.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
+    /// Tell the duty engine whether the restored key shares are confirmed as current. Sent once at each change. The engine starts in doubt.
+    PassSharesConfirmed(bool),
     /// Verify the new cluster lock that a cluster change has produced, before the node switches to it. Use the same checks as at startup.
     VerifyNext,
     /// Before a planned restart, query whether the peers can sign. This action is sent once, at the start of the slot chosen for the

@@ -214,9 +214,10 @@ fn an_operator_leaves_when_the_last_epoch_is_over() {
 #[test]
 fn a_restored_node_with_one_silent_peer_counts_no_quiet_epoch() {
     let mut node = Node::new(Markers { is_restored: true, ..Markers::default() });
-    assert!(!node.step(Time(0)).doubts_shares);
+    assert_eq!(node.actions(0), [Action::PassSharesConfirmed(true)]);
+    assert_eq!(node.actions(0), []);
     node.operator(2).is_connected = false;
-    assert!(node.step(Time(0)).doubts_shares);
+    assert!(node.actions(0).contains(&Action::PassSharesConfirmed(false)));
     (1..3).for_each(|at| node.operator(at).other_shares = Some([2; 8]));
     assert_eq!(
         [0, 4_999, 5_000].map(|ms| node.step(Time(0).plus_ms(ms)).findings.are_shares_replaced),
@@ -408,7 +409,7 @@ fn a_peer_that_has_promised_an_end_confirms_no_restored_shares() {
     let mut node = Node::new(Markers { is_restored: true, ..Markers::default() });
     node.operator(2).has_promised = true;
     let step = node.step(Time(0));
-    assert!(step.doubts_shares);
+    assert!(step.doubts_shares());
     assert_eq!(step.findings.restored, Some(RestoredShares::Unconfirmed(vec![PeerIndex(2)])));
 }
 
@@ -532,6 +533,6 @@ fn a_restored_node_doubts_shares_that_peers_report_as_replaced() {
         }
         let step = node.step(Time(0));
         assert_eq!(step.findings.restored, Some(RestoredShares::Replaced(vec![PeerIndex(1), PeerIndex(2)])));
-        assert!(step.doubts_shares);
+        assert!(step.doubts_shares());
     }
 }

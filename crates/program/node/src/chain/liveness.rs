@@ -4,7 +4,6 @@
 //! synced since the start of the epoch are queried.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::{Validator, ValidatorStatus};
@@ -15,19 +14,11 @@ use eth::{Epoch, ValidatorIndex};
 use super::ChainClient;
 
 impl ChainClient {
-    /// Queries the validators' liveness in `epoch`.
-    ///
-    /// On a node restored from a backup, a quiet epoch proves too little. The cluster may have replaced its key shares since the backup,
-    /// and the nodes with the new shares may just be offline. If old and new shares both sign, the validator can get slashed.
-    ///
-    /// So a restored node reports the result as unknown, and the check keeps waiting, until all peers or the operator confirm that the
-    /// restored shares are current.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
-        let mut liveness = self.query_liveness(epoch).await;
-        let is_restored = self.config.status.read(|state| state.is_restored);
-        let doubts_shares = is_restored && self.state.doubts_shares.load(Ordering::SeqCst);
+        let liveness = self.query_liveness(epoch).await;
 
-        if liveness.take_if(|_| doubts_shares).is_some_and(|liveness| liveness.live.is_empty()) {
+        let doubts_shares = self.config.status.read(|state| state.is_restored && !state.are_shares_confirmed);
+        if doubts_shares && liveness.as_ref().is_some_and(|liveness| liveness.live.is_empty()) {
             tracing::warn!(
                 topic = "backup", %epoch,
                 help = "run `phalanx status` for the next step",
@@ -42,9 +33,8 @@ impl ChainClient {
         let active = self.activated_by(epoch, &synced).await?;
 
         let active_keys: BTreeSet<&GroupKey> = active.values().collect();
-        let inactive = self.config.fee_recipients.keys().filter(|key| !active_keys.contains(key));
         let inactive =
-            inactive.filter(|_| !self.state.trusts_inactive.load(Ordering::SeqCst)).copied().collect();
+            self.config.fee_recipients.keys().filter(|key| !active_keys.contains(key)).copied().collect();
 
         // The block search decides whether the epoch was quiet, so the check does not wait for a slow liveness API.
         let timeout = Duration::from_millis(self.config.spec.slot_duration_ms);

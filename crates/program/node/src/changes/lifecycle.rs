@@ -61,7 +61,7 @@ pub(super) async fn run(
             true => context.status.read(|state| state.history.attestations_by_slot(&context.spec)),
             false => BTreeMap::new(),
         };
-        let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
+        let step = lifecycle.step(&Facts {
             now: context.clock.now(),
             unix_s: unix_now(),
             disk: &snapshot.disk,
@@ -73,7 +73,9 @@ pub(super) async fn run(
             brake: &brake.borrow_and_update().clone(),
             leaves_after: *context.leaves_after.lock(),
         });
-        context.chain.state.doubts_shares.store(doubts_shares, Ordering::SeqCst);
+        let doubts_shares = step.doubts_shares();
+        let Step { actions, wake, findings } = step;
+
         // The key shares expire if they have a last epoch, either in the ledger or in `findings`.
         let is_expiry_in_ledger = snapshot.disk.promised.is_some();
         let do_shares_expire = is_expiry_in_ledger || findings.shares.last_epoch().is_some();
@@ -145,6 +147,9 @@ async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &
         }
         Action::SetEngineStopped(are_contradicted) => {
             let _ = engine.send(Input::SharesContradicted(are_contradicted)).await;
+        }
+        Action::PassSharesConfirmed(are_confirmed) => {
+            let _ = engine.send(Input::SharesConfirmed(are_confirmed)).await;
         }
         Action::PassDoubtedPeers(peers) => {
             let _ = engine.send(Input::DoubtedPeers(peers)).await;

@@ -158,6 +158,7 @@ impl Node {
         let began = unused_since.unwrap_or_else(|| clock.now());
         let mut engine = Engine::new(settings::engine(config, membership, spec, &startup_checks), began)
             .restored(startup_checks.is_restored)
+            .with_ceremony_keys(settings::has_ceremony_keys(config, membership))
             .checking_only(startup_checks.unchecked.as_ref())
             .barring(&startup_checks.barred);
         if config.checks_gaps() {

@@ -294,15 +294,6 @@ impl Parts<'_> {
             is_restored,
             unconfined_reason,
         } = lifecycle;
-        // The cluster may have replaced the restored key shares, so no epoch may pass the doppelganger check until the lifecycle's first
-        // step has assessed them.
-        chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
-        let has_foreign_keys =
-            store::ledger_setup::are_keys_split(&config.data) || membership.lock.definition.imports() > 0;
-        chain
-            .state
-            .trusts_inactive
-            .store(is_restored && !has_foreign_keys, std::sync::atomic::Ordering::SeqCst);
 
         let address_discovery = AddressDiscovery {
             host: host.clone(),

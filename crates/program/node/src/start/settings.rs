@@ -162,6 +162,11 @@ pub(super) fn network(
     }
 }
 
+/// Whether a ceremony has made all keys, so that no other client can have one.
+pub(super) fn has_ceremony_keys(config: &Config, membership: &Membership) -> bool {
+    !store::ledger_setup::are_keys_split(&config.data) && membership.lock.definition.imports() == 0
+}
+
 pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
     let definition = &membership.lock.definition;
     let peers = peer_names(config, membership);
@@ -214,6 +219,8 @@ pub(super) fn recorder(
         doppelganger_epochs: startup_checks.doppelganger_epochs,
         unchecked: startup_checks.unchecked.clone(),
         is_restored: startup_checks.is_restored,
+        has_ceremony_keys: has_ceremony_keys(config, membership),
+        barred: startup_checks.barred.clone(),
         checks_gaps: config.checks_gaps(),
         last_attested: startup_checks.last_attested,
         rules: rules(config),

@@ -50,6 +50,8 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         trusts_ledger: true,
         doppelganger_epochs: 0,
         unchecked: None,
+        has_ceremony_keys: false,
+        barred: Default::default(),
         checks_gaps: false,
         last_attested: None,
         is_restored: false,

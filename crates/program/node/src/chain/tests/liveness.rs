@@ -54,15 +54,6 @@ async fn the_engine_learns_which_validators_are_live_and_does_not_wait_for_the_l
 }
 
 #[tokio::test]
-async fn a_restored_ceremony_key_does_not_wait_for_its_activation() {
-    let chain = knowing(1).await;
-    polled(&chain, 0, Some(false));
-    chain.state.trusts_inactive.store(true, std::sync::atomic::Ordering::SeqCst);
-
-    assert!(liveness(&chain, 1).await.expect("the beacon node is synced").inactive.is_empty());
-}
-
-#[tokio::test]
 async fn a_validator_is_inactive_before_its_deposit_and_before_its_activation() {
     let chain = knowing(1).await;
     polled(&chain, 0, Some(false));
@@ -91,21 +82,6 @@ async fn an_epoch_is_quiet_only_if_the_beacon_node_was_synced_from_its_beginning
             assert_eq!(live(&chain, 3).await, is_quiet.then(Vec::new), "{polls:?}");
         }
     }
-}
-
-#[tokio::test]
-async fn after_a_restore_no_epoch_is_quiet_until_the_key_shares_are_confirmed() {
-    let chain = knowing(2).await;
-    polled(&chain, 0, Some(false));
-    assert_eq!(live(&chain, 3).await, Some(vec![]), "split keys need no confirmation");
-    chain.state.doubts_shares.store(true, std::sync::atomic::Ordering::SeqCst);
-    assert_eq!(live(&chain, 3).await, Some(vec![]), "nor after the restored node's wait has ended");
-    chain.config.status.update(|state| state.is_restored = true);
-    assert_eq!(live(&chain, 2).await, None, "a live validator must not look like a removal either");
-    assert_eq!(live(&chain, 3).await, None);
-    chain.state.doubts_shares.store(false, std::sync::atomic::Ordering::SeqCst);
-    assert_eq!(live(&chain, 2).await, Some(vec![KEYS[1]]));
-    assert_eq!(live(&chain, 3).await, Some(vec![]));
 }
 
 #[tokio::test]
