@@ -29,27 +29,30 @@ mod sync_positions;
 mod validator_status;
 mod validators;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use beacon::client::Client;
 use cluster::GroupKey;
 use custody::CustodyHandle;
 use duty::beacon_nodes::Clients;
-use duty::{BeaconNodeId, Head, Input};
-use eth::{Address, Graffiti, Root, Slot, Spec, ValidatorIndex};
+use duty::{BeaconNodeId, Input};
+use eth::{Address, Graffiti, Slot, Spec};
 use parking_lot::Mutex;
 use store::builder_requests::BuilderRequestStore;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
 use telemetry::metrics::Metrics;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(crate) use self::builders::Builders;
 use crate::config::OptionalRequests;
+use crate::earnings::fee_check::FeeChecks;
+use crate::fees::beacon_nodes::FeeDelivery;
+use crate::fees::proposer_preferences::WithoutPreferences;
+use crate::gloas::client::ClientWatch;
 use crate::status::Status;
 
 /// Makes beacon node requests on behalf of the duty engine. Clones share their state.
@@ -96,65 +99,29 @@ pub(crate) struct ChainConfig {
     pub(crate) ledger: CustodyHandle,
 }
 
-/// The mutable state that all clones of a `ChainClient` share, mostly what the beacon nodes have reported.
+/// What all clones of a `ChainClient` share. Each part belongs to the module that defines it, and the others use that module's methods.
 #[derive(Default)]
 pub(crate) struct ChainState {
-    /// Indices of the cluster's validators, as far as the beacon node knows them.
-    pub(crate) indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
-    /// The background query that refreshes the validators' indices and statuses.
     validator_query: validators::ValidatorQuery,
+    heads: heads::Heads,
+    schedule: duties::Schedule,
+    subscriptions: subscriptions::Subscriptions,
+    inclusions: inclusion::Inclusions,
     slashings: slashings::SlashingWatch,
     search: Mutex<search::SearchState>,
+    endpoints: Mutex<endpoints::Findings>,
+    fetches: Mutex<fetch_log::FetchLog>,
+    pub(crate) fee_delivery: FeeDelivery,
+    pub(crate) fee_checks: FeeChecks,
+    pub(crate) without_preferences: WithoutPreferences,
+    pub(crate) client: ClientWatch,
+    pub(crate) progress: Arc<progress::Progress>,
     /// Receives the sightings of the cluster's validators. Set by [`ChainClient::watch`].
     engine: OnceLock<mpsc::Sender<Input>>,
-    pub(crate) progress: Arc<progress::Progress>,
-    /// The attestation and sync committee subnet subscriptions that every beacon node should have for the cluster's validators.
-    subscriptions: watch::Sender<subscriptions::Wanted>,
-    /// The published blocks whose inclusion on chain is being tracked.
-    watched_blocks: Mutex<BTreeSet<Root>>,
-    /// The roots of the cluster's on-chain blocks, by slot, that are waiting for the check that they paid the right fee recipient.
-    pub(crate) unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
-    /// The validators whose fee recipient has changed from the one in the cluster lock.
-    pub(crate) changed_fees: Mutex<BTreeMap<GroupKey, duty::ValidatorConfig>>,
-    /// The health of each of this node's beacon nodes, such as whether it is synced, or lags behind the best head that any cluster node has
-    /// reported.
-    endpoints: Mutex<endpoints::Findings>,
-    /// The outcomes of the recent requests for duty data.
-    fetches: Mutex<fetch_log::FetchLog>,
     /// Notified when fully signed exits have been stored and not yet submitted to any beacon node.
     new_exits: Notify,
-    /// Whether a beacon node has reported that none of the cluster's validators is active.
-    pub(crate) is_idle: AtomicBool,
-    /// The head that the engine follows.
-    head: Mutex<Option<Head>>,
-    /// The latest head block for which each beacon node has announced whether it has the execution payload (Gloas). The `bool` is true if
-    /// the beacon node has the payload. Keyed by the beacon node's index in the configured list.
-    head_payloads: Mutex<BTreeMap<usize, (Root, bool)>>,
-    /// How many reorganisations the beacon nodes have announced.
-    reorganisations: AtomicU32,
-    /// The epochs for which some duties are still being fetched or are missing.
-    open_epochs: Mutex<open_epochs::OpenEpochs>,
-    sync_positions: Mutex<sync_positions::SyncPositions>,
-    /// The kinds of duty for which the latest duties response was empty.
-    kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
-    /// The slots from the current one on in which the cluster proposes.
-    pub(crate) proposals: Mutex<BTreeSet<Slot>>,
-    /// The pending requests and the retry budget for submitting messages to the beacon nodes. Each attempt goes to all beacon nodes at
-    /// once, so one `Retrier` covers all beacon nodes.
+    /// Each attempt to submit a message goes to all beacon nodes at once, so one retry budget covers them all.
     submissions: https::retries::Retrier,
-    /// The recent Gloas slots whose block this node requested although no proposer preferences (fee recipient and gas limit) had been
-    /// published. Kept to help explain a missed block.
-    pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
-    /// The proposer settings, Gloas proposer preferences and builder authorisations received from the validator client. Kept to detect a
-    /// client that omits them or disagrees with the cluster, for example on the fee recipient.
-    pub(crate) client_evidence: Mutex<crate::client_evidence::ClientEvidence>,
-    /// Published attestations and sync committee messages that no block has included yet.
-    awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
-    committee_positions: Mutex<BTreeMap<eth::Epoch, committee_positions::CommitteePositions>>,
-    /// The positions of the endpoints to which fee recipients are currently being sent.
-    pub(crate) sending_fee_recipients: Mutex<BTreeSet<usize>>,
-    /// The positions of the endpoints that have not acknowledged the latest fee recipients.
-    pub(crate) lacking_fee_recipients: Mutex<BTreeSet<usize>>,
 }
 
 impl ChainClient {

@@ -2,7 +2,7 @@
 
 mod block_log;
 mod execution;
-mod fee_check;
+pub(crate) mod fee_check;
 mod query;
 pub(crate) mod rebuild;
 mod summary;
@@ -315,7 +315,7 @@ impl Collector {
             };
         // A node that was stopped has not seen these blocks published.
         let own = payments.blocks.iter().filter(|(_, block)| validators.contains_key(&block.proposer));
-        self.chain.state.unchecked_blocks.lock().extend(own.map(|(slot, block)| (*slot, block.root)));
+        self.chain.check_fees_of(own.map(|(slot, block)| (*slot, block.root)));
         let is_latest = self.proven.is_none_or(|(latest, _)| latest <= epoch);
         if is_complete && is_latest {
             self.proven = Some((epoch, source.position()));

@@ -27,7 +27,7 @@ pub struct Step {
 impl Step {
     /// Whether the key shares were restored from a backup, and neither the peers nor the operator confirm that the cluster still uses them.
     pub fn doubts_shares(&self) -> bool {
-        self.findings.restored.as_ref().is_some_and(|verdict| *verdict != crate::RestoredShares::Confirmed)
+        self.findings.restored.as_ref().is_some_and(|verdict| *verdict != RestoredShares::Confirmed)
     }
 }
 

@@ -26,9 +26,7 @@ impl ChainClient {
     /// Gloas on, every node publishes the block, so the result is always `None`.
     pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
         let spec = &self.config.spec;
-        if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas
-            || !self.state.proposals.lock().contains(&head.slot)
-        {
+        if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas || !self.proposals().contains(&head.slot) {
             return None;
         }
         let proposal = open().into_iter().find(|open| open.decided_block == Some(head.root))?;
@@ -131,7 +129,7 @@ impl ChainClient {
             DutyKind::Proposer => vec![block.proposer()],
             _ => self.voters(duty, block).await?.unwrap_or_default(),
         };
-        let indices = self.state.indices.lock();
+        let indices = self.own_indices();
         Ok(signers.iter().filter_map(|signer| indices.get(signer).copied()).collect())
     }
 }

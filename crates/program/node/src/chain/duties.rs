@@ -1,6 +1,7 @@
 //! Fetches the validators' duties of an epoch.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::GroupKey;
@@ -8,6 +9,7 @@ use duty::{DutyKind, EpochDuties, Input, PayloadMember, ProposerSlot, SyncMember
 use eth::{AttesterDuty, Epoch, Fork, ProposerDuty, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -23,7 +25,32 @@ const GRACE: Duration = Duration::from_millis(250);
 
 type Indices = BTreeMap<ValidatorIndex, GroupKey>;
 
+#[derive(Default)]
+pub(super) struct Schedule {
+    open_epochs: Mutex<super::open_epochs::OpenEpochs>,
+    /// The kinds of duty for which the latest response was empty.
+    kinds_without_duties: Mutex<BTreeSet<DutyKind>>,
+    proposals: Mutex<BTreeSet<Slot>>,
+}
+
 impl ChainClient {
+    /// Returns the slots from the current one on in which the cluster proposes.
+    pub(crate) fn proposals(&self) -> BTreeSet<Slot> {
+        self.state.schedule.proposals.lock().clone()
+    }
+
+    pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
+        let now = self.current_slot();
+        let mut proposals = self.state.schedule.proposals.lock();
+        proposals.extend(slots);
+        proposals.retain(|slot| *slot >= now);
+    }
+
+    /// The epochs for which some duties are still being fetched or are missing.
+    pub(super) fn open_epochs(&self) -> MutexGuard<'_, super::open_epochs::OpenEpochs> {
+        self.state.schedule.open_epochs.lock()
+    }
+
     /// Fetches an epoch's duties, with one request per kind of duty. Whenever requests complete, sends the duty engine all of the epoch's
     /// duties that have arrived so far. If some are missing, the engine triggers another fetch.
     pub(crate) async fn resolve(self, epoch: Epoch, inputs: mpsc::Sender<Input>) {
@@ -60,8 +87,7 @@ impl ChainClient {
             kinds.push(DutyKind::PayloadAttestation);
         }
         let dependent_root = self.dependent_root(epoch);
-        let requests =
-            self.state.open_epochs.lock().begin(epoch, &kinds, self.current_slot(), dependent_root);
+        let requests = self.open_epochs().begin(epoch, &kinds, self.current_slot(), dependent_root);
         self.show_lacking_duties();
         requests
     }
@@ -71,7 +97,7 @@ impl ChainClient {
         requests: &DutyRequests,
         results: Vec<(DutyKind, Option<DutiesResponse>)>,
     ) -> Option<KnownDuties> {
-        let known = self.state.open_epochs.lock().end(requests, results, self.current_slot());
+        let known = self.open_epochs().end(requests, results, self.current_slot());
         self.show_lacking_duties();
         known
     }
@@ -79,7 +105,7 @@ impl ChainClient {
     /// Returns the dependent root of the attester duties in `epoch`, taken from the beacon node's event for the current head. `None` if the
     /// event lacks it, or if `epoch` is neither the head's epoch nor the next.
     pub(super) fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
-        let head = (*self.state.head.lock())?;
+        let head = self.head()?;
         let root = match epoch.0.checked_sub(self.config.spec.epoch_of(head.slot).0)? {
             0 => head.previous_dependent_root,
             1 => head.current_dependent_root,
@@ -123,7 +149,7 @@ impl ChainClient {
         let spec = &self.config.spec;
         let slot = self.current_slot();
         let epoch = spec.epoch_of(slot);
-        let since = self.state.open_epochs.lock().lacking_since(epoch);
+        let since = self.open_epochs().lacking_since(epoch);
         let are_unknown = since.is_some_and(|since| since.max(spec.first_slot(epoch)) < slot);
         self.config.status.update(|state| state.are_duties_unknown = are_unknown);
     }
@@ -186,7 +212,7 @@ impl ChainClient {
 
     /// Records whether `response` is empty. Returns true only for the first of consecutive empty responses for this kind of duty.
     fn note_whether_newly_empty(&self, kind: DutyKind, response: &DutiesResponse) -> bool {
-        let mut without_duties = self.state.kinds_without_duties.lock();
+        let mut without_duties = self.state.schedule.kinds_without_duties.lock();
         if response.is_empty() {
             return without_duties.insert(kind);
         }

@@ -190,7 +190,7 @@ impl ChainClient {
         loop {
             responded.notified().await;
             // The first connection may come before or after the first request for the names, and does not count as a reconnect.
-            let opened = self.state.subscriptions.borrow().connections(position).max(1);
+            let opened = self.event_connections(position).max(1);
             let is_reconnected = opened != connections;
             connections = opened;
             let now = Instant::now();

@@ -100,7 +100,7 @@ impl ChainClient {
     /// Whether any beacon node has the execution payload of the block `head`, according to its head events. Since Gloas, the payload
     /// arrives separately from the block. `None` if no beacon node has reported either way.
     fn is_payload_present(&self, head: Root) -> Option<bool> {
-        let announced = self.state.head_payloads.lock();
+        let announced = self.announced_payloads();
         announced.values().filter(|(block, _)| *block == head).map(|(_, has_payload)| *has_payload).max()
     }
 

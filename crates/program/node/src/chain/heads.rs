@@ -2,7 +2,6 @@
 //! has chosen to follow. While the beacon node sends no head events, its head is polled instead.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::{BlockSummary, HeadEvent};
@@ -11,6 +10,7 @@ use diagnosis::risk::Degradation;
 use duty::{BeaconNodeId, Head, Input};
 use eth::Root;
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
@@ -88,7 +88,40 @@ impl Pacer {
     }
 }
 
+#[derive(Default)]
+pub(super) struct Heads(Mutex<Announced>);
+
+#[derive(Default)]
+struct Announced {
+    followed: Option<Head>,
+    payloads: BTreeMap<usize, (Root, bool)>,
+    reorganisations: u32,
+}
+
 impl ChainClient {
+    /// Returns the head that the engine follows.
+    pub(super) fn head(&self) -> Option<Head> {
+        self.state.heads.0.lock().followed
+    }
+
+    pub(super) fn set_head(&self, head: Head) {
+        self.state.heads.0.lock().followed = Some(head);
+    }
+
+    /// Returns how many reorganisations the beacon nodes have announced.
+    pub(super) fn reorganisations(&self) -> u32 {
+        self.state.heads.0.lock().reorganisations
+    }
+
+    /// Returns, by beacon node, the latest block for which it has announced whether it has the execution payload (Gloas).
+    pub(super) fn announced_payloads(&self) -> BTreeMap<usize, (Root, bool)> {
+        self.state.heads.0.lock().payloads.clone()
+    }
+
+    pub(super) fn note_payload(&self, position: usize, block: Root, has_payload: bool) {
+        self.state.heads.0.lock().payloads.insert(position, (block, has_payload));
+    }
+
     /// Passes the endpoint's new heads to the engine. Returns when the engine has stopped.
     pub(super) async fn watch_heads(&self, position: usize, inputs: &mpsc::Sender<Input>) {
         let client = &self.config.client;
@@ -126,7 +159,7 @@ impl ChainClient {
             let read = match item {
                 Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
                     if name == "chain_reorg" {
-                        self.state.reorganisations.fetch_add(1, Ordering::Relaxed);
+                        self.state.heads.0.lock().reorganisations += 1;
                     }
                     blocks.note_event(&endpoint, (&name, &data), now, spec).map_err(truncate_error)
                 }
@@ -143,7 +176,7 @@ impl ChainClient {
                     })
                 }
                 Some(EventItem::Connected { .. }) => {
-                    self.state.subscriptions.send_modify(|wanted| wanted.connected(position));
+                    self.update_wanted(|wanted| wanted.connected(position));
                     Ok(())
                 }
                 Some(EventItem::Gap(_)) | None => Ok(()),
@@ -156,7 +189,7 @@ impl ChainClient {
             }
             for (topic, data, event) in pacer.take(Instant::now()) {
                 if let Some(has_payload) = HeadEvent::has_payload(&data) {
-                    self.state.head_payloads.lock().insert(position, (event.block, has_payload));
+                    self.note_payload(position, event.block, has_payload);
                 }
                 client.note_head(position, topic, data, &event);
                 let head = head(event);
@@ -219,7 +252,7 @@ impl ChainClient {
     /// Adopts `head`, announced by the beacon node `source`, as the head that this node follows.
     pub(crate) fn follow_head(&self, source: BeaconNodeId, head: Head) {
         self.config.client.follow_head(source.0.into(), head.root, head.is_optimistic);
-        *self.state.head.lock() = Some(head);
+        self.set_head(head);
         self.config.metrics.upstream.followed_head(self.delay_of(&head));
     }
 

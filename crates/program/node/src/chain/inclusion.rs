@@ -6,7 +6,6 @@
 //! The engine is told what the included messages say, because they may be from a second signer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::block::Block;
@@ -14,7 +13,7 @@ use beacon::client::AtSlot;
 use diagnosis::history::Inclusion;
 use duty::{Duty, DutyKind, EpochDuties, IncludedAttestation, Publication, Sighting};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::ChainClient;
 use super::committee_positions::CommitteePositions;
@@ -41,6 +40,14 @@ pub(super) struct Awaited {
     /// Whether the metrics have already counted this duty's overdue messages as left out of the chain. Prevents counting them again for
     /// each later block.
     is_counted: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Inclusions {
+    watched_blocks: Mutex<BTreeSet<Root>>,
+    /// Published attestations and sync committee messages that no block has included yet.
+    awaited: Mutex<BTreeMap<Duty, Awaited>>,
+    committee_positions: Mutex<BTreeMap<Epoch, CommitteePositions>>,
 }
 
 impl ChainClient {
@@ -83,7 +90,7 @@ impl ChainClient {
             // No block includes an attestation from before the previous epoch.
             let oldest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
             self.awaited().retain(|duty, _| duty.slot >= oldest);
-            let Some(head) = *self.state.head.lock() else {
+            let Some(head) = self.head() else {
                 continue;
             };
             // If requests are withheld, the search resumes later where it stopped.
@@ -200,7 +207,7 @@ impl ChainClient {
         let found =
             CommitteePositions::of(duties.epoch, duties.attester_dependent_root, &duties.attesters, spec);
 
-        let mut known = self.state.committee_positions.lock();
+        let mut known = self.state.inclusions.committee_positions.lock();
         known.retain(|epoch, _| *epoch >= current && *epoch != duties.epoch);
         known.extend(found.map(|found| (duties.epoch, found)));
     }
@@ -210,7 +217,7 @@ impl ChainClient {
         let epoch = self.config.spec.epoch_of(slot);
         let dependent_root = self.dependent_root(epoch)?;
 
-        let known = self.state.committee_positions.lock();
+        let known = self.state.inclusions.committee_positions.lock();
         known
             .get(&epoch)
             .filter(|known| known.dependent_root == dependent_root)?
@@ -230,7 +237,7 @@ impl ChainClient {
         let mut pace = Pace::new(self.clone());
         while after < SLOTS || (is_in_doubt && after < SLOTS_IN_DOUBT) {
             after = pace.next_slot().await.0.saturating_sub(slot.0);
-            let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
+            let reorganisations = Some(self.reorganisations());
             if after == 0 || (after < SLOTS && reorganisations_at_last_check == reorganisations) {
                 continue;
             }
@@ -256,14 +263,14 @@ impl ChainClient {
                 }
             };
             is_on_chain = found.included > 0;
-            let has_descendant = is_on_chain && self.state.head.lock().is_some_and(|head| head.slot > slot);
+            let has_descendant = is_on_chain && self.head().is_some_and(|head| head.slot > slot);
             reorganisations_at_last_check = if has_descendant { reorganisations } else { None };
             self.config
                 .status
                 .update(|state| state.history.note_inclusion(duty, |inclusion| *inclusion = found));
         }
         if is_on_chain {
-            self.state.unchecked_blocks.lock().insert(slot, block);
+            self.check_fees_of([(slot, block)]);
         }
         self.watched_blocks().remove(&block);
     }
@@ -279,12 +286,12 @@ impl ChainClient {
         slot
     }
 
-    fn watched_blocks(&self) -> MutexGuard<'_, BTreeSet<Root>> {
-        self.state.watched_blocks.lock()
+    pub(super) fn watched_blocks(&self) -> MutexGuard<'_, BTreeSet<Root>> {
+        self.state.inclusions.watched_blocks.lock()
     }
 
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<Duty, Awaited>> {
-        self.state.awaited.lock()
+        self.state.inclusions.awaited.lock()
     }
 }
 
@@ -353,7 +360,7 @@ mod tests {
             .route("/eth/v2/beacon/blocks/{slot}", get(block));
         let chain = chain_of(Fork::Fulu, beacon_node).await;
         let own = |index: u8| (ValidatorIndex(index.into()), cluster::GroupKey(PublicKeyBytes([index; 48])));
-        chain.state.indices.lock().extend([11, 12, 13].map(own));
+        chain.add_indices([11, 12, 13].map(own));
         let vote = |index| SingleAttestation {
             attester_index: ValidatorIndex(index),
             ..SingleAttestation::default()
@@ -406,7 +413,7 @@ mod tests {
         });
 
         for (root, voters) in [(1, &[][..]), (2, &[ValidatorIndex(13)]), (0, &[ValidatorIndex(13)])] {
-            *chain.state.head.lock() = Some(duty::Head {
+            chain.set_head(duty::Head {
                 slot: Slot(7),
                 root: Root([7; 32]),
                 previous_dependent_root: Root([root; 32]),

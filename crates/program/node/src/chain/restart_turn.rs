@@ -19,7 +19,7 @@ impl ChainClient {
         tracing::info!(topic = "app", "Fork schedule changed, will restart when no block proposal is due");
         loop {
             let slot = self.quiet_moment().await;
-            if restart.is_due(slot, &self.state.proposals.lock()) {
+            if restart.is_due(slot, &self.proposals()) {
                 return;
             }
         }

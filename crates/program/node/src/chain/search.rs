@@ -5,7 +5,6 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 
 use beacon::api::block::{Block, Committee};
 use beacon::client::Client;
@@ -165,7 +164,7 @@ impl ChainClient {
 
         let spec = &self.config.spec;
         let first = spec.epoch_of(since);
-        let reorganisations = self.state.reorganisations.load(Ordering::Relaxed);
+        let reorganisations = self.reorganisations();
         self.state
             .search
             .lock()
@@ -196,7 +195,7 @@ impl ChainClient {
         slot: Slot,
         committees: &[Committee],
     ) -> Option<Vec<IncludedAttestation>> {
-        let own = self.state.indices.lock();
+        let own = self.own_indices();
         attestations_with_voters(block, slot, |aggregate| {
             let mut validators = aggregate.voters(committees)?;
             validators.retain(|validator| own.contains_key(validator));

@@ -75,7 +75,7 @@ impl ChainClient {
     /// status for one epoch to find out.
     pub(super) fn note_slashing_event(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
         let mut named = named_by(topic, data)?;
-        let own = self.state.indices.lock();
+        let own = self.own_indices();
         named.retain(|index| own.contains_key(index));
         drop(own);
         let until = Slot(self.current_slot().0.saturating_add(self.config.spec.slots_per_epoch));
@@ -132,7 +132,7 @@ impl ChainClient {
         let slot = self.current_slot();
         let mut suspects = self.state.slashings.suspects.lock();
         suspects.retain(|_, until| slot <= *until);
-        let own = self.state.indices.lock();
+        let own = self.own_indices();
         let open = suspects.keys().filter(|index| !self.state.progress.is_slashed(**index));
         open.filter_map(|index| Some(own.get(index)?.0)).collect()
     }

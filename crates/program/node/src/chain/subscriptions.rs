@@ -11,6 +11,7 @@ use beacon::client::Subscription;
 use duty::ProposerSlot;
 use eth::{AttesterDuty, Epoch, Slot, Spec, SyncDuty, ValidatorIndex};
 use futures::future::join_all;
+use parking_lot::Mutex;
 
 use super::ChainClient;
 
@@ -201,6 +202,12 @@ impl Sent {
     }
 }
 
+#[derive(Default)]
+pub(super) struct Subscriptions {
+    wanted: tokio::sync::watch::Sender<Wanted>,
+    sync_positions: Mutex<super::sync_positions::SyncPositions>,
+}
+
 impl ChainClient {
     /// Subscribes the beacon nodes to the attestation subnets of these aggregators' committees, so that they collect the attestations to
     /// aggregate.
@@ -232,8 +239,12 @@ impl ChainClient {
         let spec = &self.config.spec;
         let indices = self.known_indices();
         let own = response.into_iter().filter(|member| indices.contains_key(&member.validator_index));
-        let members =
-            self.state.sync_positions.lock().complete(epoch, own, spec.epoch_of(self.current_slot()), spec);
+        let members = self.state.subscriptions.sync_positions.lock().complete(
+            epoch,
+            own,
+            spec.epoch_of(self.current_slot()),
+            spec,
+        );
 
         self.update_wanted(|wanted| {
             wanted.set_sync_members(next_period(epoch, spec), members.iter().cloned())
@@ -256,8 +267,13 @@ impl ChainClient {
         }
     }
 
-    fn update_wanted(&self, change: impl FnOnce(&mut Wanted)) {
-        self.state.subscriptions.send_modify(change);
+    /// Returns how often a beacon node's event stream has been opened.
+    pub(super) fn event_connections(&self, position: usize) -> u64 {
+        self.state.subscriptions.wanted.borrow().connections(position)
+    }
+
+    pub(super) fn update_wanted(&self, change: impl FnOnce(&mut Wanted)) {
+        self.state.subscriptions.wanted.send_modify(change);
     }
 
     /// Keeps sending each endpoint its missing subscriptions. The endpoints are served concurrently, so that a slow one does not delay the
@@ -270,11 +286,11 @@ impl ChainClient {
     async fn keep_subscribed_at(&self, position: usize, endpoint: String) {
         let spec = &self.config.spec;
         let clock = &self.config.clock;
-        let mut wanted = self.state.subscriptions.subscribe();
+        let mut wanted = self.state.subscriptions.wanted.subscribe();
         let mut sent = Sent { position, slot: self.current_slot(), ..Sent::default() };
         loop {
             // What is past needs no request, so the other endpoints' tasks are not woken.
-            self.state.subscriptions.send_if_modified(|wanted| {
+            self.state.subscriptions.wanted.send_if_modified(|wanted| {
                 wanted.drop_past(self.current_slot(), spec);
                 false
             });

@@ -1,5 +1,6 @@
 //! The chain client against beacon nodes that fail.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -9,12 +10,15 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::client::ClientConfig;
+use duty::Head;
 use duty::{Assignment, BlockStatus, Duty, DutyKind, Fetch, Publication};
+use eth::ValidatorIndex;
 use eth::{
     AttestationData, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, SingleAttestation, Slot, Version,
 };
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 mod blinded;
@@ -289,9 +293,9 @@ async fn a_refused_kind_of_duties_affects_no_other_kind_and_then_the_readiness()
     assert_eq!(send().await, (vec![DutyKind::Proposer], false));
     assert_eq!(send().await, (vec![DutyKind::Proposer], false), "the slot is not over");
     // The same lack has now lasted since the slot before.
-    *chain.state.open_epochs.lock() = Default::default();
-    let begun = chain.state.open_epochs.lock().begin(now, &[DutyKind::Proposer], spec.first_slot(now), None);
-    chain.state.open_epochs.lock().end(&begun, vec![(DutyKind::Proposer, None)], spec.first_slot(now));
+    *chain.open_epochs() = Default::default();
+    let begun = chain.open_epochs().begin(now, &[DutyKind::Proposer], spec.first_slot(now), None);
+    chain.open_epochs().end(&begun, vec![(DutyKind::Proposer, None)], spec.first_slot(now));
     assert_eq!(send().await, (vec![DutyKind::Proposer], true));
     refuses.store(false, Ordering::SeqCst);
     assert_eq!(send().await, (vec![], false));
@@ -496,7 +500,7 @@ async fn attesters_that_vanish_are_believed_only_after_a_second_response() {
         (200, json!({ "dependent_root": Root([7; 32]), "data": vec![&duty; count] }))
     })
     .await;
-    chain.state.indices.lock().extend((0..).map(ValidatorIndex).zip(KEYS));
+    chain.add_indices((0..).map(ValidatorIndex).zip(KEYS));
     for expected in [1, 1, 0, 0] {
         let Input::Resolved(duties) = chain.clone().resolved(Epoch(0)).await else { panic!("no duties") };
         assert_eq!(duties.attesters.len(), expected);

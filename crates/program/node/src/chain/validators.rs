@@ -25,6 +25,8 @@ const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
+    is_idle: AtomicBool,
+    indices: Mutex<Arc<BTreeMap<ValidatorIndex, GroupKey>>>,
     /// Whether the last completed query succeeded.
     has_response: watch::Sender<bool>,
     /// The latest Beacon API record of each of the cluster's validators that a beacon node has returned so far, sorted by index. The
@@ -120,7 +122,7 @@ impl ChainClient {
 
     /// Returns the cluster's validators that are on chain and have not exited. `None` if no beacon node has reported them.
     pub(crate) async fn pending_or_active(&self) -> Option<BTreeSet<GroupKey>> {
-        if self.state.indices.lock().is_empty() {
+        if self.own_indices().is_empty() {
             self.indices().await?;
         }
         let is_pending_or_active = |status: ValidatorStatus| {
@@ -133,11 +135,26 @@ impl ChainClient {
     }
 
     pub(crate) fn known_index(&self, key: &GroupKey) -> Option<ValidatorIndex> {
-        self.state.indices.lock().iter().find(|(_, known)| *known == key).map(|(index, _)| *index)
+        self.own_indices().iter().find(|(_, known)| *known == key).map(|(index, _)| *index)
     }
 
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
-        self.state.indices.lock().clone()
+        BTreeMap::clone(&self.own_indices())
+    }
+
+    /// Returns the cluster's validators by index, as far as the beacon nodes know them.
+    pub(crate) fn own_indices(&self) -> Arc<BTreeMap<ValidatorIndex, GroupKey>> {
+        Arc::clone(&self.state.validator_query.indices.lock())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn add_indices(&self, indices: impl IntoIterator<Item = (ValidatorIndex, GroupKey)>) {
+        Arc::make_mut(&mut self.state.validator_query.indices.lock()).extend(indices);
+    }
+
+    /// Whether a beacon node has reported that none of the cluster's validators is active.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state.validator_query.is_idle.load(Ordering::SeqCst)
     }
 
     /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
@@ -168,7 +185,7 @@ impl ChainClient {
         let validators = &self.state.validator_query.merge(response);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);
-        self.state.is_idle.store(active == 0, Ordering::SeqCst);
+        self.state.validator_query.is_idle.store(active == 0, Ordering::SeqCst);
         if active == 0 {
             // Without active validators the validator client has no duties to request, so its silence is no problem.
             self.config.status.update(|state| state.client_seen_at = self.config.clock.now());
@@ -177,11 +194,11 @@ impl ChainClient {
         self.config.status.set_chain_validators(Arc::clone(validators));
         self.stop_slashed(validators).await;
         let epoch = self.config.spec.epoch_of(self.config.spec.slot_at_ns(self.config.clock.now().0));
-        self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators, epoch));
+        self.update_wanted(|wanted| wanted.set_statuses(validators, epoch));
         // If two keys were reported with the same index, the latest response wins.
         let indices =
             validators.iter().chain(response).map(|validator| (validator.index, GroupKey(validator.pubkey)));
-        *self.state.indices.lock() = indices.collect();
+        *self.state.validator_query.indices.lock() = Arc::new(indices.collect());
     }
 
     /// Stops the duties of validators that are slashed on chain.

@@ -8,7 +8,6 @@ mod texts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duty::{BrakeRecord, Input};
@@ -67,8 +66,8 @@ pub(super) async fn run(
             disk: &snapshot.disk,
             proofs: &proofs.borrow_and_update().clone(),
             operators: &context.peer_reports.operators(&context.host),
-            is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
-            proposals: &context.chain.state.proposals.lock().clone(),
+            is_idle: context.chain.is_idle(),
+            proposals: &context.chain.proposals(),
             attestations: &attestations,
             brake: &brake.borrow_and_update().clone(),
             leaves_after: *context.leaves_after.lock(),

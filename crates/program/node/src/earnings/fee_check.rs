@@ -10,6 +10,7 @@ use duty::ValidatorConfig;
 use earnings::{BidPayload, Execution, Fee, FeeOutcome, HistoryFile, UnknownReason};
 use eth::{Address, Root, Slot, ValidatorIndex};
 use https::execution::Rpc;
+use parking_lot::Mutex;
 
 use super::{execution, summary};
 use crate::chain::ChainClient;
@@ -31,11 +32,23 @@ pub(crate) struct FeeCheck {
     pub(super) execution_node: Option<Rpc>,
 }
 
+#[derive(Default)]
+pub(crate) struct FeeChecks {
+    unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
+    /// The validators whose fee recipient is not the one in the cluster lock.
+    changed_fees: Mutex<BTreeMap<GroupKey, ValidatorConfig>>,
+}
+
 impl ChainClient {
+    /// Queues on-chain blocks of the cluster for the check that they paid the right address.
+    pub(crate) fn check_fees_of(&self, blocks: impl IntoIterator<Item = (Slot, Root)>) {
+        self.state.fee_checks.unchecked_blocks.lock().extend(blocks);
+    }
+
     /// Records changed fee recipients for the later check that each block paid the right address. Also remembers each validator's previous
     /// recipients, because a block may be checked after the address that it paid is no longer valid for new blocks.
     pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
-        let mut known = self.state.changed_fees.lock();
+        let mut known = self.state.fee_checks.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {
             if let Some(earlier) = known.remove(&key) {
                 for (address, last) in earlier.previous_recipients {
@@ -54,7 +67,7 @@ impl FeeCheck {
         let mut pace = Pace::new(self.chain.clone());
         loop {
             pace.next_slot().await;
-            let new = std::mem::take(&mut *self.chain.state.unchecked_blocks.lock());
+            let new = std::mem::take(&mut *self.chain.state.fee_checks.unchecked_blocks.lock());
             for (slot, block) in new {
                 if !self.is_checked(slot, block).await {
                     open.entry((slot, block)).or_default();
@@ -168,9 +181,11 @@ impl FeeCheck {
     /// Returns the fee recipients that are valid for the validator's block in this slot.
     fn recipients(&self, validator: ValidatorIndex, slot: Slot) -> Option<Vec<Address>> {
         let config = &self.chain.config;
-        let state = &self.chain.state;
-        let key = *state.indices.lock().get(&validator)?;
-        let changed = state
+        let key = *self.chain.own_indices().get(&validator)?;
+        let changed = self
+            .chain
+            .state
+            .fee_checks
             .changed_fees
             .lock()
             .get(&key)
@@ -311,7 +326,7 @@ mod tests {
         let chain = changed(chain_of(Fork::Fulu, routes).await, |config| {
             _ = config.fee_recipients.insert(KEYS[0], OURS)
         });
-        chain.state.indices.lock().insert(ValidatorIndex(10), KEYS[0]);
+        chain.add_indices([(ValidatorIndex(10), KEYS[0])]);
         let file = HistoryFile::new(place.join("earnings"), &chain.config.spec, Vec::new());
         file.prepare().expect("a new file");
         FeeCheck {

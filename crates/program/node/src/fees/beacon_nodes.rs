@@ -1,5 +1,6 @@
 //! Sends fee recipients and builder registrations to the beacon nodes. From Gloas onwards, proposer preferences take their place.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use cluster::GroupKey;
 use diagnosis::risk::Degradation;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 use futures::future::join_all;
+use parking_lot::Mutex;
 use qbft::Time;
 
 use crate::chain::ChainClient;
@@ -27,7 +29,7 @@ struct EndpointClaim {
 
 impl Drop for EndpointClaim {
     fn drop(&mut self) {
-        self.chain.state.sending_fee_recipients.lock().remove(&self.position);
+        self.chain.state.fee_delivery.sending.lock().remove(&self.position);
     }
 }
 
@@ -62,7 +64,7 @@ impl EndpointClaim {
         }
         let failure =
             responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
-        let mut lacking = chain.state.lacking_fee_recipients.lock();
+        let mut lacking = chain.state.fee_delivery.lacking.lock();
         if failure.is_some() {
             lacking.insert(position);
         } else {
@@ -88,6 +90,14 @@ impl EndpointClaim {
     }
 }
 
+/// Beacon nodes by position.
+#[derive(Default)]
+pub(crate) struct FeeDelivery {
+    sending: Mutex<BTreeSet<usize>>,
+    /// Those that have not acknowledged the latest fee recipients.
+    lacking: Mutex<BTreeSet<usize>>,
+}
+
 impl ChainClient {
     /// Returns the validator's current fee recipient.
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
@@ -98,7 +108,7 @@ impl ChainClient {
     /// Claims beacon nodes for sending fee recipients to them, and returns a guard for each. Skips any beacon node for which a send is
     /// already in progress. Each beacon node is claimed separately, so that a slow one does not delay the others.
     fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
-        let mut sending = self.state.sending_fee_recipients.lock();
+        let mut sending = self.state.fee_delivery.sending.lock();
         let mut claims = Vec::new();
         for position in self.config.client.positions() {
             if sending.insert(position) {
@@ -156,16 +166,8 @@ impl ChainClient {
         spec.fork_at(spec.epoch_of(self.current_slot())) >= Fork::Gloas
     }
 
-    /// Records the slots in which the cluster will propose.
-    pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
-        let now = self.current_slot();
-        let mut proposals = self.state.proposals.lock();
-        proposals.extend(slots);
-        proposals.retain(|slot| *slot >= now);
-    }
-
     fn proposes_soon(&self) -> bool {
-        let proposals = self.state.proposals.lock();
+        let proposals = self.proposals();
         proposals.range(self.next_slots()).next().is_some()
     }
 
@@ -182,7 +184,7 @@ impl ChainClient {
         if self.is_gloas() && !self.proposes_soon() {
             return Vec::new();
         }
-        let indices = self.state.indices.lock();
+        let indices = self.own_indices();
         let preparation = |(index, key): (&ValidatorIndex, &GroupKey)| {
             let fee_recipient = self.fee_recipient(key)?;
             Some(ProposerPreparation { validator_index: *index, fee_recipient })

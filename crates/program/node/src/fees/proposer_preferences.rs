@@ -1,5 +1,6 @@
 //! Proposer preferences (Gloas): which ones the node signs, which ones a validator client may submit, and their publication.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use beacon::EndpointFailure;
@@ -9,6 +10,7 @@ use duty::{Assignment, DutyKind, EpochDuties, PartialSet, ProposerSlot, Signed};
 use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
 };
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use store::fees::GasLimits;
 
@@ -25,7 +27,15 @@ const TIMEOUT_SLOTS: u64 = 2;
 /// the current epoch.
 const EPOCHS_AHEAD: u64 = 2;
 
+/// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
+#[derive(Default)]
+pub(crate) struct WithoutPreferences(Mutex<BTreeSet<Slot>>);
+
 impl ChainClient {
+    pub(crate) fn lacked_preferences(&self, slot: Slot) -> bool {
+        self.state.without_preferences.0.lock().contains(&slot)
+    }
+
     /// Saves fully signed proposer preferences to disk, then sends them to every beacon node. `assignments` identifies the validator for
     /// each entry of `complete`, in the same order.
     pub(crate) async fn submit_preferences(
@@ -112,7 +122,7 @@ impl ChainClient {
     /// absence has to be noted now.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
-            let mut slots = self.state.without_preferences.lock();
+            let mut slots = self.state.without_preferences.0.lock();
             slots.retain(|earlier| earlier.0 + 2 * self.config.spec.slots_per_epoch > slot.0);
             slots.insert(slot);
         }
@@ -168,7 +178,7 @@ impl ChainClient {
     /// Compares the gas limit in `signed` with the one that this node expects. Returns the expected limit if they differ, or `None` if they
     /// match or the validator is unknown.
     pub(crate) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
-        let indices = self.state.indices.lock();
+        let indices = self.own_indices();
         let key = *indices.get(&signed.validator_index)?;
         drop(indices);
         let wanted = self.gas_limits(&key, signed.proposal_slot).wanted;

@@ -12,6 +12,7 @@ use duty::{DutyKind, EpochDuties};
 use eth::{
     BuilderRequestAuth, Epoch, Fork, ProposerPreferences, Slot, ValidatorIndex, ValidatorRegistration,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::chain::ChainClient;
 use crate::client_evidence::{Comparison, Setting, Source};
@@ -40,7 +41,7 @@ pub(super) async fn watch(chain: &ChainClient) {
             active_slots += 1;
         }
         let builders = chain.config.builders.direct();
-        let mut evidence = chain.state.client_evidence.lock();
+        let mut evidence = chain.client_evidence();
         let has_client = evidence.has_sent_settings || status.read(|state| state.signers.is_none());
         let proposal = evidence.close_proposals(now, &builders, |slot, key| {
             // A client does not repeat what it has sent before the node's restart.
@@ -74,7 +75,19 @@ pub(super) async fn watch(chain: &ChainClient) {
     }
 }
 
+/// What the validator client has sent of its proposer settings, preferences and builder authorisations.
+#[derive(Default)]
+pub(crate) struct ClientWatch(Mutex<crate::client_evidence::ClientEvidence>);
+
 impl ChainClient {
+    pub(crate) fn has_client_sent_settings(&self) -> bool {
+        self.client_evidence().has_sent_settings
+    }
+
+    pub(super) fn client_evidence(&self) -> MutexGuard<'_, crate::client_evidence::ClientEvidence> {
+        self.state.client.0.lock()
+    }
+
     pub(crate) fn note_client_settings(&self, settings: ClientSettings) {
         if first_epoch(&self.config.spec).is_none() {
             return;
@@ -98,7 +111,7 @@ impl ChainClient {
                 (Source::Registration, list.map(|list| list.iter().filter_map(registered).collect()))
             }
         };
-        self.state.client_evidence.lock().note_settings(source, comparisons, now);
+        self.client_evidence().note_settings(source, comparisons, now);
     }
 
     pub(crate) fn note_client_preferences(&self, sent: &ProposerPreferences) {
@@ -107,13 +120,13 @@ impl ChainClient {
             && let Some(key) = self.key_at(sent.validator_index)
             && let Some(comparison) = self.compare_setting(key, setting, sent.proposal_slot)
         {
-            self.state.client_evidence.lock().note_preferences(sent.proposal_slot, comparison);
+            self.client_evidence().note_preferences(sent.proposal_slot, comparison);
         }
     }
 
     pub(crate) fn note_client_builder_request(&self, sent: &BuilderRequestAuth) {
         if self.is_coming_under_gloas(sent.slot) {
-            self.state.client_evidence.lock().note_builder_request(sent.slot, &sent.data);
+            self.client_evidence().note_builder_request(sent.slot, &sent.data);
         }
     }
 
@@ -127,7 +140,7 @@ impl ChainClient {
         let first = spec.first_slot(duties.epoch).max(Slot(self.current_slot().0 + 1));
         let end = spec.first_slot(Epoch(duties.epoch.0 + 1));
         let proposers = duties.proposers.iter().map(|proposer| (proposer.slot, proposer.key));
-        self.state.client_evidence.lock().expect(first..end, proposers);
+        self.client_evidence().expect(first..end, proposers);
     }
 
     /// Returns true if a validator client could be signing proposer preferences or builder requests now for a proposal in `slot`. The slot
@@ -143,7 +156,7 @@ impl ChainClient {
     }
 
     fn key_at(&self, index: ValidatorIndex) -> Option<GroupKey> {
-        self.state.indices.lock().get(&index).copied()
+        self.own_indices().get(&index).copied()
     }
 
     /// Pairs the fee recipient and gas limit that the external validator client sent with the cluster's values. Returns `None` if one of

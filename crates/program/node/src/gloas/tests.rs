@@ -176,6 +176,6 @@ async fn a_registration_shows_a_clients_fee_recipient_but_not_its_gas_limit_unde
     {
         let sent = eth::ValidatorRegistration { fee_recipient, gas_limit: 1, timestamp: 1, pubkey: key.0 };
         chain.note_client_settings(beacon::server::ClientSettings::Registrations(Some(vec![sent])));
-        assert_eq!(chain.state.client_evidence.lock().gaps(chain.current_slot(), 8), expected);
+        assert_eq!(chain.client_evidence().gaps(chain.current_slot(), 8), expected);
     }
 }

@@ -92,7 +92,7 @@ impl Runtime {
 
     /// Only the built-in validator client is known to go on with its other duties while it waits for selection proofs.
     fn choose_whether_to_gather_proofs(&mut self) {
-        let has_external_client = self.parts.chain.state.client_evidence.lock().has_sent_settings;
+        let has_external_client = self.parts.chain.has_client_sent_settings();
         let gathers_proofs = self.parts.own_signing.is_some() && !has_external_client;
 
         if std::mem::replace(&mut self.gathers_proofs, gathers_proofs) != gathers_proofs {

@@ -131,8 +131,8 @@ impl Runtime {
             Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
             Output::Event(event) => {
                 let event = event_log::since_start(event, self.began, &self.parts.spec);
-                let slots = &self.parts.chain.state.without_preferences;
-                let event = event_log::without_preferences(event, |slot| slots.lock().contains(&slot));
+                let event =
+                    event_log::without_preferences(event, |slot| self.parts.chain.lacked_preferences(slot));
                 self.report_event(&event_log::at_switch(event, self.parts.new_shares_begin));
             }
         }

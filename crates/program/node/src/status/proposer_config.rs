@@ -28,7 +28,7 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
 
     loop {
         // A client may also sign beside the node's own signers.
-        let has_client = relies_on_client || chain.state.client_evidence.lock().has_sent_settings;
+        let has_client = relies_on_client || chain.has_client_sent_settings();
         let scheduled_gas_limit = scheduled_gas_limit(spec, &chain.config.preferences.schedule());
         let request = Request::UpdateProposerConfig(NodeFacts { has_client, scheduled_gas_limit });
 

@@ -16,7 +16,7 @@ fn open(slot: Slot, decided_block: Option<Root>) -> Vec<OpenDuty> {
 fn assert_published(chain: &ChainClient, input: Option<Input>, slot: Slot) {
     let Some(Input::Published { duty, assignments, accepted: true }) = input else { panic!("{input:?}") };
     assert_eq!((duty, assignments), (Duty::new(slot, DutyKind::Proposer), vec![Assignment::from(KEYS[0])]));
-    assert!(chain.state.watched_blocks.lock().contains(&BLOCK), "its inclusion is tracked");
+    assert!(chain.watched_blocks().contains(&BLOCK), "its inclusion is tracked");
 }
 
 #[tokio::test]

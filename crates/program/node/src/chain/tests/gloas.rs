@@ -128,7 +128,7 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
         _ => StatusCode::OK.into_response(),
     })
     .await;
-    chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
     let ahead = |slots| std::iter::once(Slot(current_slot(&chain).0 + slots));
     chain.note_proposals(ahead(30));
     chain.send_fee_recipients().await;
@@ -197,7 +197,7 @@ async fn a_changed_fee_recipient_is_in_new_preferences_and_leaves_published_ones
 /// A proposal of the first validator, far enough ahead for any test.
 fn proposal(chain: &ChainClient) -> duty::EpochDuties {
     let slot = Slot(current_slot(chain).0 + 8);
-    chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
     let proposer = duty::ProposerSlot { slot, key: KEYS[0], validator: ValidatorIndex(1) };
     duty::EpochDuties { proposers: vec![proposer], ..Default::default() }
 }

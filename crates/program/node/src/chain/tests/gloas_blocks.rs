@@ -179,7 +179,8 @@ async fn the_engine_learns_of_the_heads_payload_while_the_block_is_still_being_b
         current_dependent_root: Root::ZERO,
         is_optimistic: false,
     };
-    chain.state.head_payloads.lock().extend([(0, (head.root, false)), (1, (head.root, true))]);
+    chain.note_payload(0, head.root, false);
+    chain.note_payload(1, head.root, true);
     tokio::spawn(async move {
         chain.with_parents_payload(&chain.config.client, SLOT, Some(&head), std::future::pending()).await
     });

@@ -87,7 +87,7 @@ async fn chain_without(lacking: String) -> ChainClient {
         None => (404, json!({ "code": 404, "message": "not found" })),
     })
     .await;
-    chain.state.indices.lock().insert(ValidatorIndex(OWN.into()), key(OWN));
+    chain.add_indices([(ValidatorIndex(OWN.into()), key(OWN))]);
     polled(&chain, 0, Some(false));
     chain
 }

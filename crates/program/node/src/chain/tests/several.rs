@@ -160,7 +160,7 @@ async fn a_hung_a_flooding_and_an_endless_beacon_node_keep_nothing_of_a_sound_on
     watched.gets(is_head(1, 5_000)).await;
     let heads = watched.count(|input| matches!(input, Input::Head { .. }));
     assert!(heads < 1_000, "{heads} of 5,000 heads reached the engine");
-    assert_eq!(*chain.state.head.lock(), None, "the engine has followed none");
+    assert_eq!(chain.head(), None, "the engine has followed none");
     assert_eq!(readiness(&chain), Readiness::Ready);
 }
 
@@ -293,7 +293,7 @@ async fn a_block_value_that_is_too_large_to_be_true_is_no_value() {
 async fn a_hung_beacon_node_does_not_keep_the_others_from_being_reminded_of_fee_recipients() {
     let (hung, good) = (Endpoint::start(|_| None).await, Endpoint::start(sound).await);
     let chain = with_short_slots(chain_over([&hung, &good], 0));
-    chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
     until(async || {
         chain.remind_of_fee_recipients();
         good.count(FEES) >= 3 && hung.count(FEES) > 0
@@ -306,10 +306,10 @@ async fn a_hung_beacon_node_does_not_keep_the_others_from_being_reminded_of_fee_
 async fn a_beacon_node_is_reminded_also_in_slots_without_a_block() {
     let endpoint = Endpoint::start(sound).await;
     let chain = with_short_slots(chain_over([&endpoint], 0));
-    chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
     let _watched = Watched::start(&chain);
     until(async || endpoint.count(FEES) >= 3).await;
-    assert_eq!(*chain.state.head.lock(), None);
+    assert_eq!(chain.head(), None);
 }
 
 #[tokio::test]

@@ -290,7 +290,7 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
             chain.find_done_duties(slot, &open).await.expect("the block is there").len(),
             usize::from(counts)
         );
-        until(async || chain.state.watched_blocks.lock().is_empty()).await;
+        until(async || chain.watched_blocks().is_empty()).await;
         let mut left_out = None;
         status.update(|state| {
             state.history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out))
