@@ -2,12 +2,15 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 
 use custody::{FullKeys, Passphrase};
 
 use crate::directory::sync_directory;
 use crate::{DataDirectory, Error, changes, names};
+
+/// Far longer than `phalanx suggest` takes from the last keystore to its approval.
+const GRACE_S: i64 = 60;
 
 /// Stores the keys in place of any earlier ones. `passphrase` is that of the node's keystores, if they need one.
 ///
@@ -44,10 +47,42 @@ pub fn remove_if_unused(data: &DataDirectory, now: u64) {
     }
 }
 
+/// Like [`remove_if_unused`], for a process that may run while `phalanx suggest` has written the keys and not yet its approval.
+pub fn remove_if_abandoned(data: &DataDirectory, now: u64) {
+    let written = fs::metadata(data.path(names::KEYS_TO_IMPORT)).map(|directory| directory.mtime());
+    if written.is_ok_and(|written| written.saturating_add(GRACE_S) < now.cast_signed()) {
+        remove_if_unused(data, now);
+    }
+}
+
 fn remove(data: &DataDirectory) -> Result<(), Error> {
     let path = data.path(names::KEYS_TO_IMPORT);
     match fs::remove_dir_all(&path) {
         Err(cause) if cause.kind() != ErrorKind::NotFound => Err(Error::Write { path, cause }),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_without_an_approved_change_go_unless_they_are_new_or_a_ceremony_runs() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (data, now) = (DataDirectory::at(place.path()), crate::clock::unix_now());
+        let are_kept_at = |time| {
+            remove_if_abandoned(&data, time);
+            data.path(names::KEYS_TO_IMPORT).exists()
+        };
+
+        fs::create_dir(data.path(names::KEYS_TO_IMPORT)).expect("created");
+        assert!(are_kept_at(now));
+
+        fs::create_dir(data.path(names::NEXT)).expect("created");
+        assert!(are_kept_at(now + 3_600));
+
+        fs::remove_dir(data.path(names::NEXT)).expect("removed");
+        assert!(!are_kept_at(now + 3_600));
     }
 }

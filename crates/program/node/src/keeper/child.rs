@@ -128,6 +128,7 @@ pub(crate) async fn run(
     let exit_reason = tokio::select! {
         // This branch never completes. It only keeps releasing unused memory to the operating system.
         never = crate::memory::release_each_minute() => match never {},
+        never = delete_abandoned_keys(&config.data) => match never {},
         status = child.wait() => status?.to_string(),
         exit_reason = reason_if_service_fails => exit_reason,
         () = overdue => "killed because it did not stop in time".to_owned(),
@@ -139,6 +140,14 @@ pub(crate) async fn run(
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;
     Ok(exit_reason)
+}
+
+/// Deletes the full keys of an import that was declined or has expired. The child cannot reach them.
+async fn delete_abandoned_keys(data: &store::DataDirectory) -> std::convert::Infallible {
+    loop {
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        store::keys_to_import::remove_if_abandoned(data, store::clock::unix_now());
+    }
 }
 
 /// Sends the child a heartbeat, without which it suspends itself, until the result is dropped. The pulse has its own thread, because others
