@@ -37,7 +37,7 @@ fn a_quiet_chain_releases_a_restored_node_only_when_its_operator_vouches_for_the
 
     let said = cluster.at(2, &["slashing", "resume", "--no-new-shares"]).well().stdout;
     assert!(said.starts_with("You have confirmed that the cluster has not reshared its keys"), "{said}");
-    nodes[2].wait_for("No attestations from newer key shares were seen");
+    nodes[2].wait_for("The chain shows no sign of newer key shares");
 }
 
 #[test]

@@ -90,7 +90,7 @@ pub(super) fn log_after_restore(event: &EngineEvent) {
         EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "backup",
-                "No attestations from newer key shares were seen; signing resumes once the slashing DB is confirmed"
+                "The chain shows no sign of newer key shares; signing resumes once the slashing DB is confirmed"
             );
         }
         _ => {}
