@@ -123,7 +123,7 @@ pub struct ServerConfig {
     pub host_check: HostCheck,
     /// The timeout for a TLS handshake. The connection already counts towards [`ServerConfig::connections_max`] during it.
     pub handshake_timeout: Duration,
-    /// The overall timeout for a request, whatever the backend does. It is longer than any duty's deadline.
+    /// The overall timeout for a request, whatever the backend does.
     pub request_timeout: Duration,
     /// The timeout for receiving a request body.
     pub body_timeout: Duration,

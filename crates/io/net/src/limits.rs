@@ -40,7 +40,7 @@ pub struct Limits {
     pub watermark_frame: usize,
     /// The largest key ceremony frame, in bytes. A thousand validators with ten operators need about 500 kB.
     pub ceremony_frame: usize,
-    /// How long an inbound stream may take, from its opening to its last byte.
+    /// How long an inbound message may take, from its first byte to its last. A shared stream has this long for each message.
     pub receive_deadline: Duration,
     /// Timeout for sending one message, including opening and closing its stream.
     pub send_deadline: Duration,

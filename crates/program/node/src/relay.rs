@@ -41,7 +41,7 @@ pub struct RelayOptions {
 /// Fails if a listen address cannot be bound.
 #[inline(never)]
 pub fn run(options: RelayOptions, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
-    // The box keeps its code in this crate, which is optimised.
+    // The box keeps its code in this crate.
     Box::pin(relay(options, shutdown))
 }
 

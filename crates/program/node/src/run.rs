@@ -28,8 +28,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(4);
 /// `prepared` is called once the node has read its files and bound its ports. It is not called if another process has locked the slashing
 /// protection database.
 ///
-/// The future is boxed so that the node's code is compiled in this crate, which is optimised. An unboxed future would be compiled in the
-/// crate that polls it.
+/// The future is boxed so that the node's code is compiled once, in this crate, and not in each crate that polls it.
 ///
 /// # Errors
 /// The node cannot start, one of its components has exited, or it has shut down to be restarted ([`Error::RestartNeeded`]).
