@@ -128,7 +128,6 @@ fn silent(lines: &BTreeMap<usize, u64>) -> Vec<(usize, usize)> {
     stretches
 }
 
-/// The name of the function that begins on the line.
 fn function(line: &str) -> Option<&str> {
     let (before, after) = line.split_once("fn ")?;
     let is_first = before.split_whitespace().all(|word| word.starts_with("pub") || word == "const");

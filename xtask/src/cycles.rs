@@ -6,7 +6,6 @@ use std::path::Path;
 use crate::sources::sources;
 use crate::{location, packages, read};
 
-/// A module's path in its crate.
 type Module = Vec<String>;
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
@@ -24,7 +23,6 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     }
 }
 
-/// The files that need each other, as text.
 fn cycles(files: &BTreeMap<Module, String>) -> Vec<String> {
     let paths: BTreeMap<&Module, Paths> =
         files.iter().map(|(module, text)| (module, Paths::of(text))).collect();
@@ -64,7 +62,6 @@ fn cycles(files: &BTreeMap<Module, String>) -> Vec<String> {
     found
 }
 
-/// The paths that a file names.
 #[derive(Debug, Default)]
 struct Paths {
     all: Vec<Vec<String>>,
@@ -98,7 +95,6 @@ impl Paths {
     }
 }
 
-/// Identifiers, `::` and other characters.
 fn tokens(code: &str) -> Vec<&str> {
     let is_word = |character: char| character.is_alphanumeric() || character == '_';
     let (mut rest, mut tokens) = (code.trim_start(), Vec::new());
@@ -115,7 +111,6 @@ fn tokens(code: &str) -> Vec<&str> {
     tokens
 }
 
-/// Reads a path, or a tree of paths in braces.
 fn tree(tokens: &[&str], at: &mut usize, prefix: &[String], found: &mut Vec<Vec<String>>) {
     let mut path = prefix.to_vec();
     while let Some(token) = tokens.get(*at) {
@@ -147,7 +142,6 @@ fn tree(tokens: &[&str], at: &mut usize, prefix: &[String], found: &mut Vec<Vec<
     }
 }
 
-/// The module that a path in this module leads to.
 fn resolve(module: &Module, path: &[String], paths: &BTreeMap<&Module, Paths>) -> Option<Module> {
     let (mut place, mut rest) = (module.clone(), path);
     match rest.first()?.as_str() {

@@ -25,11 +25,9 @@ Packs the program for this machine, or for the target TRIPLE. With --program it 
 /// Where the packages go, below the root.
 const DIRECTORY: &str = "target/packages";
 
-/// Each target with Debian's name for its architecture.
 const TARGETS: [(&str, &str); 2] =
     [("x86_64-unknown-linux-gnu", "amd64"), ("aarch64-unknown-linux-gnu", "arm64")];
 
-/// The options of the command.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Options {
     target: Option<String>,
@@ -50,20 +48,16 @@ impl Options {
     }
 }
 
-/// What all packages of one run have in common.
 struct Release {
     root: PathBuf,
     version: String,
     target: String,
-    /// Debian's name of the architecture.
     architecture: &'static str,
     /// The time of the commit, in seconds since 1970.
     time: String,
-    /// Where the packages go.
     directory: PathBuf,
 }
 
-/// Makes all packages and names them.
 pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitCode {
     let Some(options) = Options::parse(arguments) else {
         eprintln!("{USAGE}");
@@ -129,13 +123,11 @@ impl Release {
         command
     }
 
-    /// Writes a file of the repository to its place in a package.
     fn place(&self, from: &str, to: &Path, mode: u32) -> Result<(), String> {
         write(to, &fs::read(self.root.join(from)).map_err(|error| format!("{from}: {error}"))?, mode)
     }
 }
 
-/// The version of all crates.
 pub(crate) fn version(root: &Path) -> Option<String> {
     let manifest = read(&root.join("Cargo.toml"));
     let line = manifest.lines().find(|line| line.starts_with("version = "))?;
@@ -175,7 +167,6 @@ fn remake(directory: &Path) -> Result<(), String> {
     fs::set_permissions(directory, fs::Permissions::from_mode(0o755)).map_err(failed)
 }
 
-/// Runs a command and returns what it printed.
 fn output(command: &mut Command) -> Result<String, String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let ended = command.output().map_err(|error| format!("cannot run {name}: {error}"))?;
@@ -215,7 +206,6 @@ mod tests {
         }
     }
 
-    /// Packs a stand-in for the program.
     fn packed(directory: &Path) -> (Release, Vec<PathBuf>) {
         let mut release =
             Release::new(root(), Some("x86_64-unknown-linux-gnu".to_owned()), directory.join("packages"))

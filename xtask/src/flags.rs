@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use crate::crash_sweep::cargo;
 
-/// Writes `docs/operate/flags.md`.
 pub(crate) fn write(root: &Path) -> ExitCode {
     let mut test = cargo(root, ["test", "--package", "phalanx", "--bin", "phalanx", "the_page_of_flags"]);
     let is_written = test.env("PHALANX_WRITE_FLAGS", "1").status().is_ok_and(|ended| ended.success());

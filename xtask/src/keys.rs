@@ -8,7 +8,6 @@ use crate::{name, packages, read};
 
 /// Names that only some files of the program may use. Tests may use all.
 struct Rule {
-    /// What a file does that uses one of the names.
     deed: &'static str,
     names: &'static [&'static str],
     /// Paths that start with a crate's name, each with its reason. One that ends with a slash stands for all below it.

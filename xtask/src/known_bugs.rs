@@ -182,7 +182,6 @@ fn path_in_copy(file: &str) -> PathBuf {
     PathBuf::from(file)
 }
 
-/// The workspace's manifest, with the paths of its members renamed.
 fn manifest_of_copy(manifest: &str) -> String {
     let mut manifest = manifest.to_owned();
     for (directory, renamed) in RENAMED {

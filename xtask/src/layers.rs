@@ -150,7 +150,6 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     }
 }
 
-/// The names in the `[dependencies]` table.
 fn dependencies(manifest: &str) -> Vec<String> {
     let table = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
     let entries = table.take_while(|line| !line.starts_with('['));

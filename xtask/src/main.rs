@@ -94,7 +94,6 @@ fn write_reasons(root: &Path) -> ExitCode {
     }
 }
 
-/// Where cargo puts what it builds.
 fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
@@ -121,12 +120,10 @@ fn is_package(directory: &Path) -> bool {
     directory.join("Cargo.toml").exists()
 }
 
-/// The directory of the crate with this name.
 fn package_directory(root: &Path, package: &str) -> Option<PathBuf> {
     packages(root).into_iter().find(|directory| name(directory) == package)
 }
 
-/// The package that builds a crate's tests.
 fn package_of_tests(root: &Path, name: &str) -> String {
     if package_directory(root, name).is_some_and(|directory| is_package(&directory.join("tests"))) {
         format!("{name}-tests")

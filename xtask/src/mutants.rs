@@ -21,7 +21,6 @@ const ACCEPTED: &str = "xtask/accepted-mutants.txt";
 
 const USAGE: &str = "usage: cargo xtask mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N]";
 
-/// What to do about a survivor.
 const HELP: &str = "\
 The safety code can be changed so, and every test of its crate still passes. Write a test that states what the change breaks.
 If it breaks nothing, add the mutant to xtask/accepted-mutants.txt with the reason. See docs/develop/testing.md.";
@@ -32,7 +31,6 @@ const TIME_IS_OVER: [i32; 2] = [124, 137];
 /// The exit code if this machine cannot run the command.
 const SKIPPED: u8 = 77;
 
-/// The options of the command.
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
     crates: Vec<String>,
@@ -118,7 +116,6 @@ impl Options {
         if are_quick { "20" } else { "120" }
     }
 
-    /// Every mutant there is of these crates.
     fn list(&self, root: &Path) -> Option<Vec<String>> {
         let mut command = self.command(root, None);
         command.args(["--list", "--line-col", "false"]).stderr(Stdio::inherit());

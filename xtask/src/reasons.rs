@@ -5,10 +5,8 @@ use std::path::Path;
 
 use crate::read;
 
-/// Where the page is.
 pub(crate) const PAGE: &str = "docs/operate/reasons.md";
 
-/// The page.
 pub(crate) fn render() -> String {
     let mut page = String::from(
         "# Reason codes\n\nWhy a value was rejected, a request went unanswered, or a duty was missed. The codes appear \

@@ -89,7 +89,6 @@ fn headings(page: &str) -> impl Iterator<Item = &str> {
     prose(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim())
 }
 
-/// The targets of a line's links within the repository.
 fn links(line: &str) -> impl Iterator<Item = &str> {
     let targets = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     targets.filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
@@ -101,7 +100,6 @@ fn leads_somewhere(root: &Path, file: &str, directory: &Path, link: &str) -> boo
     target.exists() && (anchor.is_empty() || headings(&read(&target)).any(|heading| slug(heading) == anchor))
 }
 
-/// The anchor of a heading, as GitHub makes it.
 fn slug(heading: &str) -> String {
     let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
     kept.flat_map(char::to_lowercase).map(|c| if c == ' ' { '-' } else { c }).collect()

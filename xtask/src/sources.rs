@@ -135,7 +135,6 @@ pub(crate) fn is_test(path: &str) -> bool {
     path.trim_end_matches(".rs").split('/').any(|part| ["tests", "testing", "fixtures"].contains(&part))
 }
 
-/// All source files below a directory.
 pub(crate) fn sources(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {

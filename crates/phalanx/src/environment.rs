@@ -17,7 +17,6 @@ pub(crate) fn runtime() -> anyhow::Result<Runtime> {
         .context("cannot start the async runtime")
 }
 
-/// Initialises logging from the log flags.
 pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
     telemetry::logging::check_level(&log.log_level).map_err(wrong_usage)?;
     let options = telemetry::logging::Options {

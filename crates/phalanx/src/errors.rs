@@ -29,7 +29,6 @@ impl<T> Help<T> for anyhow::Result<T> {
     }
 }
 
-/// Converts an error and its chain of sources into one `Explanation`.
 pub(crate) fn explain(error: &anyhow::Error) -> Explanation {
     let mut explanation = explain_alone(error.as_ref());
     for source in error.chain().skip(1) {
@@ -90,7 +89,6 @@ pub(crate) fn lines(error: &Explanation) -> String {
     with_help_lines(format!("error: {}", one_line(&error.cause)), &error.help_lines)
 }
 
-/// Appends `help:` lines to an already formatted message.
 pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> String {
     for help in help_lines {
         message.push_str(&format!("\nhelp: {}", one_line(help)));

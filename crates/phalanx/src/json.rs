@@ -43,11 +43,9 @@ pub(crate) struct Failure {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FailureKind {
-    /// A flag or a setting is wrong.
     Usage,
     /// The running node did not respond.
     NodeUnreachable,
-    /// Any other failure.
     Failed,
 }
 

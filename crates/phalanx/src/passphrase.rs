@@ -127,7 +127,6 @@ pub(crate) fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>>
     })
 }
 
-/// Returns true if a terminal is available for prompting the operator.
 pub(crate) fn can_prompt() -> bool {
     Terminal::open().is_some()
 }

@@ -58,7 +58,6 @@ const DEFAULT_PREFIX: &str = "default-";
 /// the cluster lock's wallet signatures again. `PHALANX_GIT_COMMIT` is a build variable that may reach the node through a `.env` file.
 const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 
-/// Where a setting comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     Flag,
@@ -66,7 +65,6 @@ pub(crate) enum Origin {
     /// The file given with `--config-file`, or `phalanx.toml` in the current directory.
     File(PathBuf),
     CharonFile(PathBuf),
-    /// `phalanx.toml` in the node's directory.
     NodeFile(PathBuf),
     LastStart(PathBuf),
     Default,
@@ -158,7 +156,6 @@ pub(crate) struct Settings {
     emptied: Vec<String>,
     /// The remaining command-line arguments: switches and positional arguments.
     other_words: Vec<OsString>,
-    /// The configuration files that were read.
     files: Vec<Origin>,
     /// Whether `phalanx.toml` in the working directory belongs to a node in that directory.
     is_inside_node: bool,
@@ -176,7 +173,6 @@ pub(crate) struct Settings {
     /// Whether the command starts or checks the node with the defaults of `phalanx up`, rather than those of `phalanx run`. With `up`, the
     /// node by default listens for peers on all interfaces, and signs with the keystores in its data directory.
     is_like_up: bool,
-    /// The content of `last-start.toml`.
     last_start: LastStart,
     migration: Migration,
     pinned: Vec<Pinned>,
@@ -187,7 +183,6 @@ pub(crate) struct Settings {
     pub(crate) mistakes: Vec<String>,
     /// Settings that were given, but that only apply while `phalanx up` sets up a cluster.
     set_up_settings: Vec<Setting>,
-    /// The subcommand's arguments as parsed by clap.
     pub(crate) matches: ArgMatches,
 }
 
@@ -338,7 +333,6 @@ impl Settings {
         }
     }
 
-    /// The command's flag with this name or alias.
     fn flag(&self, name: &str) -> Option<&Arg> {
         self.flags.iter().find(|flag| is_named(flag, name))
     }

@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 /// Whether the process should stop when its terminal closes. True if it was started at a terminal, and not with `nohup`.
 static ENDS_WITH_TERMINAL: AtomicBool = AtomicBool::new(false);
 
-/// Listens for the shutdown signals, SIGINT and SIGTERM.
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,

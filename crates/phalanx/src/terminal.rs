@@ -19,7 +19,6 @@ pub(crate) fn say(text: &str) -> anyhow::Result<()> {
     say_if_read(text).map(drop)
 }
 
-/// Writes each warning to stderr on its own line.
 pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
     for warning in warnings {
         crate::json::add_warning(&warning);

@@ -6,7 +6,6 @@ use cluster::{GroupKey, NodeKey};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Spec, Version};
 use wire::charon::Codec;
 
-/// Operators of the cluster.
 pub(crate) const NODES: u8 = 4;
 
 static CODEC: LazyLock<Codec> = LazyLock::new(new_codec);
@@ -60,12 +59,10 @@ impl<'a> Choices<'a> {
         taken
     }
 
-    /// One of these.
     pub(crate) fn of<T: Copy>(&mut self, all: &[T]) -> T {
         all[usize::from(self.byte()) % all.len()]
     }
 
-    /// A likely number, or sometimes any.
     pub(crate) fn about(&mut self, likely: u64) -> u64 {
         match self.byte() {
             0..=239 => likely,

@@ -30,7 +30,6 @@ thread_local! {
     static CLIENT: LazyCell<Client> = LazyCell::new(client);
 }
 
-/// Runs something on this thread's runtime.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     RUNTIME.with(|runtime| runtime.block_on(future))
 }

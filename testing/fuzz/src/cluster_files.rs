@@ -9,7 +9,6 @@ use eth::Address;
 
 use crate::chain::node_key;
 
-/// A lock file.
 pub(crate) fn lock(bytes: &[u8]) {
     let Ok(lock) = Lock::parse(bytes) else { return };
     let again = Lock::parse(&lock.to_json()).expect("what was read is written and read again");
@@ -25,7 +24,6 @@ pub(crate) fn lock_seeds() -> Vec<Vec<u8>> {
     vec![sample().lock.to_json()]
 }
 
-/// A definition file.
 pub(crate) fn definition(bytes: &[u8]) {
     let Ok(definition) = Definition::parse(bytes) else { return };
     let again = Definition::parse(&definition.to_json()).expect("what was read is written and read again");
@@ -40,7 +38,6 @@ pub(crate) fn definition_seeds() -> Vec<Vec<u8>> {
     vec![sample().lock.definition.to_json()]
 }
 
-/// A node record.
 pub(crate) fn enr(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     if let Ok(record) = Enr::from_str(text) {

@@ -19,7 +19,6 @@ use crate::samples::{contents, partials, signed};
 
 /// The operator that lies. Its node also runs normally.
 const LIAR: u8 = 3;
-/// The slot in which it begins to lie.
 const SLOT: u64 = 2;
 
 /// The actions of the liar, in order.
@@ -52,7 +51,6 @@ fn pass(world: &mut World, milliseconds: i64) {
     world.run_until(end);
 }
 
-/// A consensus message.
 fn say(world: &mut World, choices: &mut Choices<'_>) {
     let to = usize::from(choices.byte() % LIAR);
     let slot = choices.about(world.slot().0);
@@ -81,7 +79,6 @@ fn say(world: &mut World, choices: &mut Choices<'_>) {
     }
 }
 
-/// A number below `limit`, or sometimes any.
 fn small(choices: &mut Choices<'_>, limit: u8) -> i64 {
     let likely = choices.byte() % limit;
     choices.about(u64::from(likely)) as i64
@@ -113,7 +110,6 @@ fn choose_value(world: &World, choices: &mut Choices<'_>, slot: u64) -> (DutyKin
     (DutyKind::Attester, charon::value(&spec(), Content::Attester(set.into())))
 }
 
-/// Partial signatures.
 fn share(world: &mut World, choices: &mut Choices<'_>) {
     let to = usize::from(choices.byte() % LIAR);
     let slot = choices.about(world.slot().0);

@@ -13,7 +13,6 @@ use crate::samples::{partials, round_change, signed, values, with_payload};
 
 const FROM: PeerIndex = PeerIndex(3);
 
-/// A vote as it arrives.
 pub(crate) fn vote(bytes: &[u8]) {
     let Ok(vote) = codec().vote(bytes) else { return };
     assert!(vote.values.iter().all(|value| Some(value.hash) == vote.message.value));
@@ -42,7 +41,6 @@ pub(crate) fn vote_seeds() -> Vec<Vec<u8>> {
     values(SLOT).into_iter().flat_map(votes).collect()
 }
 
-/// An unsigned message as it arrives.
 pub(crate) fn peer_message(bytes: &[u8]) {
     let Ok(message) = codec().peer_message(bytes) else { return };
     if let PeerMessage::Value { value, .. } = &message {
@@ -109,7 +107,6 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// A bundle of partial signatures.
 pub(crate) fn bundle(bytes: &[u8]) {
     let Ok(decoded) = codec().bundle(bytes, FROM) else { return };
     for partial in decoded.set.partials.values() {

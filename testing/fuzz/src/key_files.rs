@@ -37,7 +37,6 @@ pub(crate) fn keystore_seeds() -> Vec<Vec<u8>> {
     vec![keystore.to_json().into_bytes()]
 }
 
-/// An interchange file, imported into ledgers.
 pub(crate) fn interchange(bytes: &[u8]) {
     let Ok(file) = Interchange::parse(bytes) else { return };
     let again = Interchange::parse(file.to_json().as_bytes()).expect("an encoded file decodes");

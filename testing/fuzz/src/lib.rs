@@ -34,18 +34,14 @@ pub use memory::MEMORY;
 #[global_allocator]
 static ALLOCATOR: memory::Counting = memory::Counting;
 
-/// A fuzz target.
 #[derive(Clone, Copy)]
 pub struct Target {
-    /// Its name.
     pub name: &'static str,
     /// Runs it on some bytes.
     pub run: fn(&[u8]),
-    /// Valid inputs to start from.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// All targets.
 pub const TARGETS: &[Target] = &[
     Target { name: "frame", run: net_bytes::frame, seeds: net_bytes::frame_seeds },
     Target { name: "peer_info", run: net_bytes::peer_info, seeds: net_bytes::peer_info_seeds },
@@ -72,7 +68,6 @@ pub const TARGETS: &[Target] = &[
     Target { name: "engine", run: engine::liar, seeds: engine::seeds },
 ];
 
-/// The target of that name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().find(|target| target.name == name).copied()
 }

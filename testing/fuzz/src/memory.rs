@@ -10,7 +10,6 @@ static HELD: AtomicUsize = AtomicUsize::new(0);
 static LIMIT: AtomicUsize = AtomicUsize::new(usize::MAX);
 static EXCEEDED: AtomicBool = AtomicBool::new(false);
 
-/// The system's allocator, counted.
 pub(crate) struct Counting;
 
 // SAFETY: every call goes to the system's allocator with the same arguments.

@@ -14,10 +14,8 @@ use wire::{Reject, charon, phalanx};
 use crate::chain::{Choices, NODES, codec, group_key, node_key, spec};
 use crate::samples::{partials as partial_set, round_change, signed as signed_kinds, values};
 
-/// The slot of the seeds.
 pub(crate) const SLOT: u64 = 9;
 
-/// The length of a message, and the message.
 pub(crate) fn frame(bytes: &[u8]) {
     net::fuzzing::frame(bytes, 4 << 10);
     net::fuzzing::frame(bytes, 32 << 20);
@@ -28,7 +26,6 @@ pub(crate) fn frame_seeds() -> Vec<Vec<u8>> {
     vec![vec![0], b"\x05hello".to_vec(), long, vec![0xff; 10], vec![0xff, 0xff, 0xff, 0x0f, 1]]
 }
 
-/// A peer's information about itself.
 pub(crate) fn peer_info(bytes: &[u8]) {
     fuzzing::peer_info(bytes);
 }
@@ -37,7 +34,6 @@ pub(crate) fn peer_info_seeds() -> Vec<Vec<u8>> {
     vec![fuzzing::peer_info_sample()]
 }
 
-/// What a peer prefers.
 pub(crate) fn preferences(bytes: &[u8]) {
     fuzzing::priorities(bytes);
 }
@@ -55,7 +51,6 @@ pub(crate) fn preferences_seeds() -> Vec<Vec<u8>> {
     vec![charon::encode_priorities(&charon::sign_priorities(&node_key(0), preferences))]
 }
 
-/// Changed registrations of validators.
 pub(crate) fn registrations(bytes: &[u8]) {
     fuzzing::registrations(bytes);
 }
@@ -65,7 +60,6 @@ pub(crate) fn registrations_seeds() -> Vec<Vec<u8>> {
     vec![vec![1; 180], vec![2; 360]]
 }
 
-/// A consensus message as it arrives.
 pub(crate) fn consensus(bytes: &[u8]) {
     let Ok(message) = codec().consensus_message(bytes) else { return };
     assert!(charon::can_encode(&message));
@@ -174,7 +168,6 @@ pub(crate) fn ceremony_seeds() -> Vec<Vec<u8>> {
     fuzzing::ceremony_samples().into_iter().map(seed).collect()
 }
 
-/// Watermark queries and replies of the rollback check.
 pub(crate) fn watermarks(bytes: &[u8]) {
     if let Ok(query) = phalanx::decode_watermark_query(bytes) {
         assert_eq!(phalanx::decode_watermark_query(&phalanx::encode_watermark_query(&query)), Ok(query));

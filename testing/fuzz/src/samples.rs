@@ -81,7 +81,6 @@ pub(crate) fn contribution(slot: u64) -> SyncCommitteeContribution {
     .expect("places of the preset")
 }
 
-/// A value of each kind that is agreed on.
 pub(crate) fn contents(slot: u64) -> Vec<(DutyKind, Content)> {
     let datum = |validator| AttesterDatum { data: vote(slot), duty: attester_duty(slot, validator) };
     let attester = BTreeMap::from([1, 2].map(|validator| (group_key(validator), datum(validator))));
@@ -149,7 +148,6 @@ pub(crate) fn round_change(duty: Duty, value: &Value) -> ConsensusMessage {
     ConsensusMessage { duty, message, values: vec![value.clone()] }
 }
 
-/// Signed messages of every kind.
 pub(crate) fn signed(slot: u64) -> Vec<(DutyKind, Signed)> {
     let validator = ValidatorIndex(1);
     let data = SyncAggregatorSelectionData { slot: Slot(slot), subcommittee_index: SubcommitteeIndex(1) };
@@ -177,7 +175,6 @@ pub(crate) fn signed(slot: u64) -> Vec<(DutyKind, Signed)> {
     ]
 }
 
-/// Partial signatures of `peer`'s share on one thing.
 pub(crate) fn partials(peer: u8, slot: u64, kind: DutyKind, signed: Signed, validator: u8) -> PartialSet {
     let share = ShareIndex::new(peer + 1).expect("shares begin with 1");
     let partial = Partial { share, signed, signature: SignatureBytes([validator; 96]) };

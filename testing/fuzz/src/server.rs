@@ -22,7 +22,6 @@ use crate::chain::{Choices, group_key, spec};
 use crate::client::{block_on, client};
 use crate::samples::{SIGNATURE, aggregate, contribution, proposal, vote};
 
-/// The routes with a body.
 const POSTS: &[&str] = &[
     "/eth/v1/validator/duties/attester/1",
     "/eth/v1/validator/duties/sync/1",
@@ -46,7 +45,6 @@ const POSTS: &[&str] = &[
     "/eth/v1/beacon/pool/voluntary_exits",
 ];
 
-/// The routes with a query, which the fuzzer makes.
 const GETS: &[&str] = &[
     "/eth/v1/validator/attestation_data?",
     "/eth/v3/validator/blocks/",

@@ -8,7 +8,6 @@ use crate::quorums::has_commits;
 use crate::rules::{actions, apply};
 use crate::{Action, Property, ROUNDS, Scope, State, Value};
 
-/// The result of an exploration.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// Distinct states, in the order in which they were reached.
@@ -28,9 +27,7 @@ pub struct Report {
 /// A shortest path to a state where a property is broken.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// What is broken.
     pub property: Property,
-    /// The steps.
     pub path: Vec<Action>,
 }
 
@@ -69,7 +66,6 @@ impl Report {
         decides(number) && !decides(self.parents[number].0 as usize)
     }
 
-    /// A shortest path to the state of that number.
     pub fn path(&self, mut number: usize) -> Vec<Action> {
         let mut path = Vec::new();
         while number > 0 {

@@ -57,7 +57,5 @@ pub use start::{
 };
 pub use state::{Node, Prepared, Reports, State, Value, Values};
 
-/// Honest nodes.
 pub const HONEST: usize = 3;
-/// Most rounds that are explored.
 pub const ROUNDS: usize = 3;

@@ -1,6 +1,5 @@
 //! Rules broken on purpose, to test that the explorer finds mistakes.
 
-/// A rule that honest nodes break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
     /// A second PREPARE in a round, for another proposal of a leader that contradicts itself, or after the node's own value has changed.

@@ -41,7 +41,6 @@ pub(crate) fn allows(scope: &Scope, state: &State, action: Action) -> bool {
     }
 }
 
-/// The state with the stage of `action`, by which it was reached.
 pub(crate) fn reached(scope: &Scope, before: &State, action: Action, after: State) -> State {
     match (scope.order, stage(scope, before, action)) {
         (Order::ByRound, Some(stage)) => State { stage, ..after },
@@ -49,12 +48,10 @@ pub(crate) fn reached(scope: &Scope, before: &State, action: Action, after: Stat
     }
 }
 
-/// Whether a round can be closed.
 pub(crate) fn may_close(scope: &Scope, state: &State) -> bool {
     scope.order == Order::ByRound && !is_signing(scope, state)
 }
 
-/// The rounds that are still complete.
 pub(crate) fn known_rounds(scope: &Scope, state: &State) -> RangeInclusive<usize> {
     match scope.order {
         Order::Any => 1..=scope.rounds,

@@ -10,64 +10,46 @@ const NODES: usize = 4;
 const QUORUM: usize = 3;
 const FAULTS: usize = 1;
 
-/// A signed message with its justification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The vote.
     pub vote: Vote,
-    /// Signed messages of others.
     pub proof: Vec<Vote>,
 }
 
-/// The signed part of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Vote {
-    /// The node that signed.
     pub source: usize,
     /// Its round, from 1.
     pub round: u64,
-    /// Its content.
     pub body: Body,
 }
 
-/// The content of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Body {
-    /// PRE_PREPARE.
     PrePrepare(Value),
-    /// PREPARE.
     Prepare(Value),
-    /// COMMIT.
     Commit(Value),
     /// ROUND_CHANGE, with the round and value prepared last.
     RoundChange(Option<(u64, Value)>),
-    /// DECIDED.
     Decided(Value),
 }
 
-/// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// It has a value of its own to propose.
     Input(Value),
     /// It has a value of its own to prepare in round 1.
     OwnView(Value),
     /// That node, which may be this one, would rather be in that round.
     Skip(usize, u64),
-    /// Its verdict on a value.
     Verdict(Value, bool),
-    /// A message arrived.
     Receive(Message),
-    /// The timer of its round ran out.
     Timeout,
 }
 
-/// An honest node.
 #[derive(Clone, Debug)]
 pub struct Process {
     me: usize,
     observer: bool,
-    /// Whether it has the timer of the fast protocol.
     is_fast: bool,
     input: Option<Value>,
     own_view: Option<Value>,
@@ -108,7 +90,6 @@ impl Process {
         }
     }
 
-    /// The round it is in.
     pub fn round(&self) -> u64 {
         self.round
     }
@@ -406,7 +387,6 @@ fn is_quorum(votes: &[Vote], round: u64, body: Body) -> bool {
     are_distinct(votes) && votes.iter().all(|vote| (vote.round, vote.body) == (round, body))
 }
 
-/// Whether these are a quorum of votes, each of another source.
 fn are_distinct(votes: &[Vote]) -> bool {
     let mut sources: Vec<usize> = votes.iter().map(|vote| vote.source).collect();
     sources.sort_unstable();

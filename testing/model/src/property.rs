@@ -24,7 +24,6 @@ pub enum Property {
 }
 
 impl Property {
-    /// All of them.
     pub const ALL: [Property; 6] = [
         Property::Agreement,
         Property::Validity,
@@ -34,7 +33,6 @@ impl Property {
         Property::Completion,
     ];
 
-    /// Whether it holds in `state`.
     pub(crate) fn holds(self, scope: &Scope, state: &State, completions: &mut Completions) -> bool {
         match self {
             Property::Agreement => {

@@ -164,7 +164,6 @@ fn may_be_proposed(scope: &Scope, state: &State, round: usize, value: Value) -> 
         })
 }
 
-/// Whether a node can learn that `value` is decided.
 pub(crate) fn is_decidable(scope: &Scope, state: &State, value: Value) -> bool {
     scope.agreement == Agreement::Broken
         || (1..=scope.rounds).any(|round| has_commits(scope, state, round, value))

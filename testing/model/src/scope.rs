@@ -2,7 +2,6 @@
 
 use crate::{HONEST, Mistake, ROUNDS};
 
-/// One exploration.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope {
     /// Rounds that nodes may enter, 1 to [`ROUNDS`].
@@ -14,29 +13,21 @@ pub struct Scope {
     /// If set, the liar sends nothing, and this honest node leads the last round. The check of [`Completion`](crate::Property::Completion)
     /// sets it for the round that it adds.
     pub alone_under: Option<usize>,
-    /// Where decisions come from.
     pub agreement: Agreement,
-    /// Whether decided values are signed, and nodes restart.
     pub signing: bool,
-    /// In which order steps are taken.
     pub order: Order,
-    /// The mistake of honest nodes.
     pub mistake: Option<Mistake>,
 }
 
-/// Where decisions come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Agreement {
-    /// QBFT.
     Qbft,
     /// None: every node may decide any value at any time. Signatures must still be safe.
     Broken,
 }
 
-/// In which order steps are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Every interleaving.
     Any,
     /// One of all interleavings that lead to the same messages, without the past: see `order.rs`.
     ByRound,

@@ -7,20 +7,14 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 
-/// Slots in an epoch.
 pub const EPOCH: u8 = 2;
-/// The last slot that is explored.
 const LAST: u8 = 9;
 /// How long a node waits that can rule nothing out.
 const TWO_EPOCHS: u8 = 2 * EPOCH;
 
-/// What is signed.
-#[allow(missing_docs, reason = "the fields are the specification's")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Message {
-    /// A vote.
     Vote { source: u8, target: u8 },
-    /// A block.
     Block { slot: u8 },
 }
 
@@ -39,7 +33,6 @@ pub enum StartMistake {
     OwnClock,
     /// The floor of the source is stored like the others.
     StoredSource,
-    /// Nothing is stored.
     NothingStored,
     /// The node accepts a single peer's response as enough.
     OneResponse,
@@ -53,14 +46,12 @@ pub enum StartMistake {
     NoWaitWithoutFaults,
 }
 
-/// What is explored.
 #[derive(Clone, Copy, Debug)]
 pub struct StartScope {
     /// Whether the cluster tolerates a faulty node. If not, the earlier process may still run for an epoch.
     pub has_faults: bool,
     /// How far a clock is ahead that is wrong.
     pub wrong_clock: i8,
-    /// The wrong rule.
     pub mistake: Option<StartMistake>,
 }
 
@@ -79,7 +70,6 @@ pub enum StartProperty {
     NoNeedlessSilence,
 }
 
-/// A state of the exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StartState {
     now: u8,
@@ -88,7 +78,6 @@ pub struct StartState {
     process: Option<Starting>,
 }
 
-/// The process that has started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Starting {
     began: u8,
@@ -100,34 +89,31 @@ struct Starting {
     missing_until: Option<u8>,
     /// Whether peers have shown that the ledger is an old one.
     is_old: bool,
-    /// What peers have seen.
     seen: Option<Message>,
 }
 
-/// What happened.
-#[allow(missing_docs, reason = "the names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartAction {
-    /// A slot passes.
     Pass,
     /// The earlier process signs what the cluster decided, and the ledger's copy is older.
     SignEarlier(Message),
-    /// The node starts.
-    Start { ahead: i8, justified: u8 },
-    /// The clock is set right.
+    Start {
+        ahead: i8,
+        justified: u8,
+    },
     SetClock,
     /// Peers' clocks and the beacon node's head confirm the time.
     ConfirmTime,
     /// f + 1 peers respond. The only honest one among them has been listening since the slot `since`.
-    Responds { since: u8 },
+    Responds {
+        since: u8,
+    },
 }
 
 /// The result: the number of states, and the shortest way to a broken property.
 #[derive(Clone, Debug)]
 pub struct StartReport {
-    /// Distinct states.
     pub states: usize,
-    /// The broken property, and the steps to it.
     pub counterexample: Option<(StartProperty, Vec<StartAction>)>,
 }
 
@@ -206,7 +192,6 @@ impl Starting {
         process
     }
 
-    /// What its clock shows in that slot.
     fn clock(&self, now: u8) -> u8 {
         now.saturating_add_signed(self.ahead)
     }
@@ -284,7 +269,6 @@ impl Starting {
         floors
     }
 
-    /// The rule: whether the process may sign that now.
     fn may_sign(&self, scope: &StartScope, now: u8, message: Message) -> bool {
         let Some((last_slot, last_target)) = self.last_missing(scope) else { return false };
         let Some(until) = self.missing_until else { return false };

@@ -5,21 +5,16 @@ use crate::{HONEST, ROUNDS};
 /// The rounds for which a node can have messages: the explored ones, and the one that the check of completion adds.
 const PLACES: usize = ROUNDS + 1;
 
-/// The possible values of the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Value {
-    /// One value.
     A,
-    /// Another one.
     B,
 }
 
 impl Value {
-    /// Both.
     pub const ALL: [Value; 2] = [Value::A, Value::B];
 }
 
-/// A set of values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Values(u8);
 
@@ -27,7 +22,6 @@ impl Values {
     /// No value.
     pub const NONE: Values = Values(0);
 
-    /// Whether `value` is in it.
     pub fn has(self, value: Value) -> bool {
         self.0 & bit(value) != 0
     }
@@ -37,7 +31,6 @@ impl Values {
         self.0 & !bit(value) == 0
     }
 
-    /// Whether it is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -61,10 +54,8 @@ fn bit(value: Value) -> u8 {
 pub struct Prepared(u8);
 
 impl Prepared {
-    /// Nothing.
     pub const NOTHING: Prepared = Prepared(0);
 
-    /// `value` in `round`.
     pub fn new(round: usize, value: Value) -> Prepared {
         Prepared((2 * round - 1) as u8 + value as u8)
     }
@@ -95,7 +86,6 @@ impl Reports {
         self.0 & ((1 << (2 * round + 1)) - 1) != 0
     }
 
-    /// Whether there is one.
     pub fn has_any(self) -> bool {
         self.0 != 0
     }
@@ -117,7 +107,6 @@ pub struct Node {
     // Its memory, which is lost in a crash.
     pub(crate) observer: bool,
     pub(crate) round: u8,
-    /// The last round it sent PREPARE in.
     pub(crate) last_prepare: u8,
     pub(crate) has_proposed: bool,
     pub(crate) prepared: Prepared,
@@ -145,7 +134,6 @@ impl Node {
         restarted: false,
     };
 
-    /// Whether it still takes part in agreement.
     pub(crate) fn votes(&self) -> bool {
         !self.observer && self.decided.is_empty()
     }
@@ -164,7 +152,6 @@ impl State {
     /// Round 1 has begun, and no node has sent anything.
     pub const FIRST: State = State { nodes: [Node::NEW; HONEST], stage: 0 };
 
-    /// The number of honest nodes for which `holds` is true.
     pub(crate) fn count(&self, holds: impl Fn(&Node) -> bool) -> usize {
         self.nodes.iter().filter(|node| holds(node)).count()
     }

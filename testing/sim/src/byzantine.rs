@@ -32,7 +32,6 @@ use crate::world::chain::Chain;
 use crate::world::fake::Random;
 use crate::world::network::Packet;
 
-/// The kinds of liars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Liar {
     /// Sends different values to two halves of the cluster.
@@ -49,7 +48,6 @@ pub enum Liar {
     Replayer,
     /// Sends some messages to some peers.
     Selective,
-    /// Sends nothing.
     Silent,
     /// Proposes a moment too late.
     SlowLeader,
@@ -103,7 +101,6 @@ impl Liar {
         Liar::Withholder,
     ];
 
-    /// Its name in reports.
     pub fn name(self) -> &'static str {
         match self {
             Liar::Equivocator => "equivocator",
@@ -153,9 +150,7 @@ impl Liar {
     }
 }
 
-/// What a liar does instead of an honest node.
 pub trait Program: std::fmt::Debug {
-    /// Replaces a packet that the engine sends to another process.
     fn send(&mut self, context: &mut Context<'_>, to: usize, packet: Packet, out: &mut Vec<Delivery>);
 
     /// A packet arrives from another process. The engine receives it, too.
@@ -174,31 +169,20 @@ pub trait Program: std::fmt::Debug {
     }
 }
 
-/// What a program can use.
 pub struct Context<'a> {
-    /// The liar's own process.
     pub me: usize,
-    /// Processes of other operators.
     pub peers: &'a [usize],
-    /// Whether its engine speaks the fast protocol.
     pub speaks_fast: bool,
-    /// The current time.
     pub now: Time,
-    /// The chain.
     pub chain: &'a Chain,
-    /// The chain's specification.
     pub spec: &'a Spec,
-    /// The random stream of the world.
     pub random: &'a mut Random,
 }
 
-/// A packet that a program sends.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    /// The receiving process.
     pub to: usize,
     /// The delay before it is sent.
     pub after_ms: i64,
-    /// The packet.
     pub packet: Packet,
 }

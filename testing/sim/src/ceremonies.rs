@@ -11,7 +11,6 @@ use crate::sweep::Clock;
 /// Failures after which a sweep stops.
 const MAX_FAILURES: u64 = 3;
 
-/// Which seeds to run.
 pub(crate) struct Range {
     pub(crate) first: u64,
     pub(crate) seeds: Option<u64>,

@@ -35,31 +35,23 @@ pub use simulation::{
 };
 use world::World;
 
-/// The result of a simulated ceremony.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its purpose.
     pub purpose: Purpose,
-    /// How it ended.
     pub end: End,
     /// The first broken invariant, with details.
     pub broken: Option<(Invariant, String)>,
     /// How many nodes were killed and connections were lost.
     pub disturbances: u64,
-    /// How often a liar changed a message.
     pub lies: u64,
-    /// The hash of all events.
     pub hash: [u8; 32],
     /// A log of all events, if logging was requested.
     pub lines: Vec<String>,
 }
 
-/// The purpose of a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Keys for a new cluster.
     NewKeys,
-    /// New shares of a running cluster's keys.
     Change,
 }
 
@@ -70,18 +62,14 @@ impl Purpose {
     }
 }
 
-/// How a ceremony ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
-    /// Every honest operator has its keys.
     Keys,
     /// It has failed because of a culprit.
     Aborted,
-    /// Some operators are still waiting.
     Stuck,
 }
 
-/// Runs the ceremony of this seed.
 pub fn run(seed: u64, is_traced: bool) -> Outcome {
     match Purpose::of(seed) {
         Purpose::NewKeys => make(seed, is_traced),

@@ -25,20 +25,17 @@ pub use checker::Invariant;
 pub use node::Flaw;
 use world::World;
 
-/// The result of a simulated world.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The first broken invariant, with details.
     pub broken: Option<(Invariant, String)>,
     /// Changes of fees and exits that an honest node carried out.
     pub signed: usize,
-    /// Whether the cluster got a new lock.
     pub has_new_lock: bool,
     /// How the ceremony ended, if new shares were agreed.
     pub ceremony: Option<ceremony::End>,
     /// The number of signed messages that honest nodes rejected.
     pub refused: u64,
-    /// The hash of all events.
     pub hash: [u8; 32],
     /// A log of all events, if logging was requested.
     pub lines: Vec<String>,

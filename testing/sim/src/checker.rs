@@ -32,7 +32,6 @@ pub(crate) use self::invariant::{Verdict, ensure};
 #[derive(Debug)]
 pub struct Checker {
     peers: usize,
-    /// Nodes that lie or have lied.
     pub liars: BTreeSet<usize>,
     /// Nodes whose disks were replaced by older ones. Their ledgers lack some of their signatures.
     pub(crate) rolled_back: BTreeSet<usize>,
@@ -67,17 +66,14 @@ impl Checker {
         self.violation.as_ref()
     }
 
-    /// Whether any node published the duty for this assignment.
     pub fn is_published(&self, duty: Duty, assignment: impl Into<Assignment>) -> bool {
         self.publishers(duty, assignment) > 0
     }
 
-    /// Returns the number of nodes that published the duty for this assignment.
     pub fn publishers(&self, duty: Duty, assignment: impl Into<Assignment>) -> usize {
         self.combination.publishers(duty, assignment.into())
     }
 
-    /// Whether `node` published the duty for this assignment.
     pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
         self.combination.has_published(node, duty, assignment)
     }
@@ -88,17 +84,14 @@ impl Checker {
         self.released.has_voted_otherwise(&assignment.key, epoch, &roots)
     }
 
-    /// Returns the assignments for which the duty was published.
     pub fn published_assignments(&self, duty: Duty) -> Vec<Assignment> {
         self.combination.published_assignments(duty).collect()
     }
 
-    /// Returns every duty and assignment that an honest node has published.
     pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Assignment)> {
         self.combination.all_published()
     }
 
-    /// How many different blocks and votes the node has signed.
     pub fn releases(&self, node: usize) -> usize {
         self.released.all_of_node(node).count()
     }
@@ -130,7 +123,6 @@ impl Checker {
         }
     }
 
-    /// An honest node's beacon node reports what to vote for.
     pub(crate) fn reported(&mut self, data: &AttestationData) {
         self.agreement.reported(data);
     }
@@ -298,14 +290,12 @@ impl Checker {
         self.lifetimes.forget(node);
     }
 
-    /// Any other invariant, checked by the caller.
     pub(crate) fn ensure(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
         let verdict = ensure(holds, invariant, detail);
         self.note(verdict);
     }
 }
 
-/// Whether these nodes and all liars together have a threshold of key shares.
 fn could_complete(nodes: &BTreeSet<usize>, liars: &BTreeSet<usize>, peers: usize) -> bool {
     nodes.union(liars).count() >= qbft::quorum(peers)
 }

@@ -11,10 +11,8 @@ use duty::DutyKind;
 
 pub(crate) use self::meter::{Meter, Moment};
 
-/// The conditions in which costs were measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Conditions {
-    /// All nodes run, and nothing is wrong.
     Healthy,
     /// All nodes run, and one of them has an everyday problem.
     WithRoutineFault,
@@ -35,7 +33,6 @@ impl Conditions {
 /// Whether all nodes spoke the fast protocol, and the conditions.
 type Worlds = (bool, Conditions);
 
-/// The name of such worlds in the table.
 fn name_of((is_fast, conditions): Worlds) -> String {
     format!("{}{}", if is_fast { "fast_" } else { "" }, conditions.name())
 }
@@ -76,7 +73,6 @@ impl Measure {
         Measure::Proof,
     ];
 
-    /// The head of its column.
     const fn name(self) -> &'static str {
         match self {
             Measure::Round => "round",
@@ -138,12 +134,10 @@ impl Average {
     }
 }
 
-/// What duties cost in many worlds.
 #[derive(Clone, Debug, Default)]
 pub struct Costs(BTreeMap<(Worlds, DutyKind), BTreeMap<Measure, Average>>);
 
 impl Costs {
-    /// The costs of one world.
     pub(crate) fn of_world(conditions: Worlds, meter: &Meter) -> Costs {
         let mut costs = Costs::default();
         for (kind, measure, times, total) in meter.sums() {
@@ -152,7 +146,6 @@ impl Costs {
         costs
     }
 
-    /// Adds the costs of other worlds.
     pub fn add(&mut self, others: &Costs) {
         for (row, averages) in &others.0 {
             let known = self.0.entry(*row).or_default();
@@ -162,7 +155,6 @@ impl Costs {
         }
     }
 
-    /// The averages, as `cost/usual.txt` has them.
     pub fn table(&self) -> String {
         let mut text = format!("{:<14}{:<18}{:>6}", "worlds", "duty", "number");
         Measure::ALL.iter().for_each(|measure| _ = write!(text, "{:>10}", measure.name()));

@@ -11,35 +11,24 @@ use qbft::{Draft, Kind, Round};
 pub use self::expected::{ENOUGH_WORLDS, Expected, differences, expected};
 pub use self::kinds::{EventKind, FaultKind, InputKind, MessageKind, OutputKind, RejectionKind, ValueKind};
 
-/// A case that worlds can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Case {
-    /// An engine received this input.
     Input(InputKind),
-    /// An engine gave this output.
     Output(OutputKind),
-    /// An engine emitted this event.
     Event(EventKind),
-    /// An engine sent this consensus message.
     Message(MessageKind),
-    /// An engine blamed a peer for this fault.
     Fault(FaultKind),
     /// The ledger objected to a proposed value for this reason.
     Objection(RejectionKind),
     /// The ledger refused a decided value for this reason.
     Rejection(RejectionKind),
-    /// An engine refused a leader's value for this reason.
     Value(ValueKind, Reason),
-    /// A client's request was refused for this reason.
     Request(Reason),
-    /// A client's submission was refused for this reason.
     Submission(Reason),
-    /// A duty was missed for this reason.
     Missed(Reason),
 }
 
 impl Case {
-    /// All of them.
     pub fn all() -> impl Iterator<Item = Case> {
         fn each<T: Copy>(kinds: &'static [T], case: fn(T) -> Case) -> impl Iterator<Item = Case> {
             kinds.iter().copied().map(case)
@@ -60,7 +49,6 @@ impl Case {
             .chain(each(&Reason::ALL, Case::Missed))
     }
 
-    /// The heading of its group.
     pub const fn about(self) -> &'static str {
         match self {
             Case::Input(_) => "inputs of engines",
@@ -82,7 +70,6 @@ impl Case {
         }
     }
 
-    /// Its name in the group.
     pub fn name(self) -> String {
         match self {
             Case::Input(kind) => format!("{kind:?}"),
@@ -100,7 +87,6 @@ impl Case {
         }
     }
 
-    /// Its position in the list of all cases.
     const fn place(self) -> usize {
         const OUTPUT: usize = InputKind::ALL.len();
         const EVENT: usize = OUTPUT + OutputKind::ALL.len();
@@ -128,7 +114,6 @@ impl Case {
     }
 }
 
-/// How often one world reached each case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorldCoverage {
     /// By the position of the case. The list is as long as needed.
@@ -138,7 +123,6 @@ pub struct WorldCoverage {
 }
 
 impl WorldCoverage {
-    /// How often the case was reached.
     pub fn times(&self, case: Case) -> u64 {
         self.times.get(case.place()).copied().unwrap_or_default()
     }
@@ -151,7 +135,6 @@ impl WorldCoverage {
         self.times[place] += 1;
     }
 
-    /// Counts an input of an honest node's engine.
     pub(crate) fn input(&mut self, input: &Input) {
         self.count(Case::Input(input.into()));
         if let Input::Consulted { refused, .. } = input {
@@ -159,7 +142,6 @@ impl WorldCoverage {
         }
     }
 
-    /// Counts an output of an honest node's engine.
     pub(crate) fn output(&mut self, output: &Output) {
         self.count(Case::Output(output.into()));
         match output {
@@ -201,7 +183,6 @@ impl WorldCoverage {
     }
 }
 
-/// The cases that many worlds reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     worlds: u64,
@@ -210,7 +191,6 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Adds a world.
     pub fn add(&mut self, world: &WorldCoverage) {
         self.worlds += 1;
         if self.reached.len() < world.times.len() {
@@ -220,12 +200,10 @@ impl Coverage {
         both.for_each(|(worlds, times)| *worlds += u64::from(*times > 0));
     }
 
-    /// How many worlds there were.
     pub fn worlds(&self) -> u64 {
         self.worlds
     }
 
-    /// In how many worlds the case was reached.
     pub fn of(&self, case: Case) -> u64 {
         self.reached.get(case.place()).copied().unwrap_or_default()
     }

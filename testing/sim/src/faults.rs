@@ -9,29 +9,24 @@ use crate::world::clock::Clock;
 use crate::world::lies::Lie;
 use crate::world::{Disk, EndpointFault, World};
 
-/// A fault, or its end, of one node or of the whole world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The network delays, repeats and loses messages.
     Network {
-        /// Greatest delay.
         delay_ms: i64,
         /// Messages in a thousand that arrive twice.
         duplicated: u64,
         /// Messages in a thousand that are lost, and their connection with them.
         lost: u64,
     },
-    /// The node crashes.
     Crash,
     /// The node crashes between two outputs of its engine, after so many of them.
     CrashBetween(u32),
     /// The node's process is suspended for so many milliseconds, and then finds all its inputs.
     Suspended(i64),
-    /// A dead node restarts.
     Start,
     /// The node restarts with the release of the other protocol: an upgrade or a downgrade.
     OtherRelease,
-    /// The node loses all its connections.
     Isolated,
     /// The network is partitioned in two; a bit for each node says on which side it is.
     Split(u16),
@@ -39,11 +34,9 @@ pub enum Fault {
     OneWayLoss,
     /// The node receives nothing, and no node detects the loss.
     ReceivesNothing,
-    /// All connections work again.
     Heal,
     /// The beacon node does not respond.
     BeaconDown,
-    /// The beacon nodes work again.
     BeaconUp,
     /// The beacon node takes this many milliseconds to respond.
     BeaconSlow(i64),
@@ -58,13 +51,9 @@ pub enum Fault {
     },
     /// The beacon nodes repeat their first attestation data of each slot.
     CachesResponses,
-    /// The beacon node follows another chain.
     OtherFork,
-    /// The beacon node sees another head.
     OtherHead,
-    /// The beacon node knows other duties.
     OtherDuties,
-    /// The beacon node has no aggregates.
     NoAggregates,
     /// The beacon node has seen few votes.
     ThinAggregates,
@@ -74,7 +63,6 @@ pub enum Fault {
     Unverified,
     /// The same, and the beacon node gives attestation data and blocks nevertheless.
     RespondsWhileOptimistic,
-    /// The beacon node reports a validator as slashed.
     ReportsSlashing,
     /// The operator adds a healthy fallback beacon node, which the node uses from its next start.
     Fallback,
@@ -82,29 +70,23 @@ pub enum Fault {
     Endpoint(usize, EndpointFault),
     /// The beacon node's blocks have a foreign fee recipient.
     ForeignFees,
-    /// The beacon node responds with invalid data.
     InvalidData(InvalidData),
     /// The beacon node has not seen the latest block or payload, or says so (Gloas).
     Sees(SeenBlock),
     /// The beacon node's blocks leave out so many of the latest blocks.
     Skips(u64),
-    /// The beacon node's blocks have that in them.
     Builds(Builds),
     /// A reorganisation changes the duties from the next epoch on.
     Reorganisation,
     /// The chain justifies no further epoch.
     LosesFinality,
-    /// The chain justifies epochs again.
     RegainsFinality,
     /// The operators make that the fee recipient of all validators, at this node first.
     FeeRecipient(Address),
-    /// The disk has that state from now on.
     Disk(Disk),
-    /// The disk is backed up.
     Backup,
     /// A dead node's disk is restored from its backup, or replaced by an empty one.
     Restore,
-    /// The validator client behaves like that.
     Client(Client),
     /// The worker threads lose their jobs.
     WorkersLost,
@@ -118,11 +100,8 @@ pub enum Fault {
     WallTime(i64),
     /// The machine sleeps for so many milliseconds.
     Sleep(i64),
-    /// The node lies when it leads.
     Lie(Lie),
-    /// The node stops lying.
     StopsLying,
-    /// The node is a liar from now on.
     Corrupt(Liar),
 }
 
@@ -342,7 +321,6 @@ impl World {
         others < self.settings.most_liars
     }
 
-    /// Restarts these dead nodes as liars, as far as the cluster tolerates them.
     pub(crate) fn restart_as_liars(&mut self, dead: &[usize], liar: Liar) {
         for node in dead.iter().copied() {
             if self.tolerates_liar(node) {
@@ -352,7 +330,6 @@ impl World {
         }
     }
 
-    /// Whether a liar runs.
     pub(crate) fn has_liar(&self) -> bool {
         self.nodes.iter().any(|node| node.program.is_some() && node.engine.is_some())
     }

@@ -41,24 +41,19 @@ const SWITCH_EPOCHS: usize = 80;
 /// How many fixes in a row a node may need. Restoring a backup can bring back an older problem.
 const FIX_ROUNDS: usize = 4;
 
-/// How a world has ended.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The first invariant that did not hold.
     pub broken: Option<Invariant>,
-    /// What has happened, an event on each line.
     pub lines: Vec<String>,
     /// How often the cases of interest came up.
     pub counts: Counts,
-    /// The states in which the key shares of honest nodes have been.
     pub states: Vec<Discriminant<SharesState>>,
     /// The fixes that the operators applied after the faults.
     pub fixes: Vec<Fix>,
-    /// The events that the proof speaks of.
     pub trace: crate::trace::Trace,
 }
 
-/// Runs the world of this seed, with nodes that have this flaw.
 pub fn run(seed: u64, flaw: Option<Flaw>) -> Outcome {
     let mut world = World::new(seed, flaw);
     let broken = play(&mut world).err();

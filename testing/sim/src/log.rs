@@ -5,7 +5,6 @@ use std::fmt::Write;
 use duty::{BlockStatus, Duty, EngineEvent, Input, Output, PeerMessage, Time};
 use qbft::Message;
 
-/// The log of a world.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     hash: u64,
@@ -14,7 +13,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// Keeps the text of events, too.
     pub fn keep_lines(&mut self) {
         self.lines = Some(Vec::new());
     }
@@ -24,17 +22,14 @@ impl Log {
         self.hash
     }
 
-    /// How many inputs and outputs there were.
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// The text of all events.
     pub fn lines(&self) -> &[String] {
         self.lines.as_deref().unwrap_or_default()
     }
 
-    /// Logs a fault, or another change of the world.
     pub(crate) fn remark(&mut self, now: Time, what: &str) {
         self.fold(now.0 as u64);
         what.bytes().for_each(|byte| self.fold(u64::from(byte)));
@@ -307,7 +302,6 @@ fn shown_value(value: Option<&qbft::Hash>) -> String {
     value.map(|value| format!("{value:?}").chars().take(8).collect()).unwrap_or_default()
 }
 
-/// The name at the start of a debug text.
 fn name_of(long: &str) -> &str {
     let end = long
         .char_indices()

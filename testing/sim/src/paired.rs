@@ -20,13 +20,11 @@ use crate::plan::{Plan, Planned, QUIET_SLOTS};
 use crate::world::fake::Random;
 use crate::world::{World, attesting, proposing};
 
-/// The slots with faults, whose duties are compared.
 const SLOTS: u64 = 12;
 
 /// The slots after them, in which attestations and aggregates may still complete.
 const LAST_SLOTS: u64 = 9;
 
-/// How long before a slot its faults begin.
 const BEFORE_SLOT_MS: i64 = 500;
 
 /// The random streams with which a difference must repeat.
@@ -66,12 +64,9 @@ pub enum Difference {
     Lost,
 }
 
-/// The result of a pair of worlds.
 #[derive(Debug, Default)]
 pub struct Comparison {
-    /// How many duties differ in each way.
     pub counts: BTreeMap<Difference, u64>,
-    /// The duties that are lost.
     pub lost: BTreeSet<Duty>,
 }
 
@@ -115,7 +110,6 @@ pub fn plan(seed: u64) -> Plan {
 
 /// A world that has run to its end, and the nodes that could not publish in each slot.
 pub struct Finished {
-    /// The world.
     pub world: World,
     unable: BTreeSet<(u64, usize)>,
     slots_with_slow_lines: BTreeSet<u64>,
@@ -250,7 +244,6 @@ impl Finished {
         honest.filter_map(|node| self.world.when(node, is_decision)).min()
     }
 
-    /// How often the faults could change before that.
     fn changes_before_decision(&self, duty: Duty) -> Option<i64> {
         Some(self.decided_at(duty)?.plus_ms(BEFORE_SLOT_MS).0 / self.world.spec.slot_duration_ns())
     }

@@ -32,18 +32,14 @@ pub const fn variant(seed: u64, number: u64) -> u64 {
     number << 32 | seed & 0xffff_ffff
 }
 
-/// The settings of a world, and its faults with their times.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The settings.
     pub settings: Settings,
     /// The faults, in the order of time.
     pub faults: Vec<Planned>,
-    /// The slot in which all faults end.
     pub faults_end: u64,
     /// The slot from which the nodes recover. It is later than the end of the faults if doppelganger checks may still run.
     pub recovery: u64,
-    /// The slot in which the world ends.
     pub end: u64,
     /// Nodes that stay dead after the faults have ended.
     pub dead: Vec<usize>,
@@ -53,16 +49,12 @@ pub struct Plan {
     pub routine_fault: Option<(RoutineFault, usize)>,
 }
 
-/// A fault at its time.
 #[derive(Clone, Copy, Debug)]
 pub struct Planned {
     /// Its number among the plan's faults; it does not change when others are left out.
     pub number: usize,
-    /// Its time.
     pub at: Time,
-    /// The node.
     pub node: usize,
-    /// The fault.
     pub fault: Fault,
 }
 
@@ -175,7 +167,6 @@ impl Plan {
         }
     }
 
-    /// The same with only these of its faults.
     pub fn only(&self, numbers: &[usize]) -> Plan {
         let mut plan = self.clone();
         plan.faults.retain(|planned| numbers.contains(&planned.number));

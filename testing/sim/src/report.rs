@@ -9,13 +9,10 @@ use sim::plan::Plan;
 use sim::run::{Outcome, run};
 use sim::world::Stage;
 
-/// Most log lines in a failure report.
 const SHOWN_LINES: usize = 80;
 
-/// Width of the text.
 const COLUMNS: usize = 118;
 
-/// The report about a plan that breaks an invariant.
 pub(crate) fn failure(least: &Plan, slots: u64) -> String {
     let outcome = run(least, true);
     let mut text = String::new();
@@ -67,7 +64,6 @@ fn lines_about<'a>(outcome: &'a Outcome, detail: &str) -> Vec<&'a String> {
     about[about.len().saturating_sub(SHOWN_LINES)..].to_vec()
 }
 
-/// The line about a world in which all invariants held.
 pub(crate) fn world(plan: &Plan, outcome: &Outcome) -> String {
     let settings = describe(plan);
     let (seed, faults) = (plan.settings.seed, plan.faults.len());
@@ -84,7 +80,6 @@ fn describe(plan: &Plan) -> String {
     )
 }
 
-/// How often each fault hit a node in each stage of its duties.
 pub(crate) fn table(met: &BTreeMap<(&'static str, Stage), u64>) -> String {
     let mut names: Vec<&str> = met.keys().map(|(name, _)| *name).collect();
     names.dedup();

@@ -10,15 +10,9 @@ pub enum RoutineFault {
     /// The node's beacon node takes 2.5 seconds to respond.
     SlowBeacon,
     /// It restarts in the middle of a slot.
-    Restart {
-        /// When.
-        at_ms: i64,
-    },
+    Restart { at_ms: i64 },
     /// In every slot it loses its connection to the next node for 300 ms.
-    Flapping {
-        /// When.
-        at_ms: i64,
-    },
+    Flapping { at_ms: i64 },
     /// All messages take up to half a second, and three in ten arrive twice.
     SlowNetwork,
     /// An epoch's last block is replaced, so the next epoch has other proposers.
@@ -69,7 +63,6 @@ impl RoutineFault {
         matches!(self, RoutineFault::Rollback { .. } | RoutineFault::Duplicate { .. })
     }
 
-    /// Whether the fault also makes healthy nodes lose connections.
     pub(crate) fn breaks_connections(self) -> bool {
         matches!(self, RoutineFault::Flapping { .. } | RoutineFault::Duplicate { .. })
     }

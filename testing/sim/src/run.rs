@@ -21,20 +21,15 @@ const RECOVERY_SLOTS: u64 = 4;
 /// Slots at the end whose duties may not be finished.
 const LAST_SLOTS: u64 = 2;
 
-/// The result of a world.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// The first broken invariant.
     pub violation: Option<Violation>,
-    /// A hash of all events.
     pub hash: u64,
-    /// Inputs and outputs of all engines.
     pub events: u64,
-    /// How often a fault hit a node in a stage of its duties.
     pub met: BTreeMap<(&'static str, Stage), u64>,
     /// What duties cost once all faults had ended.
     pub costs: Costs,
-    /// The cases that honest nodes reached.
     pub reached: WorldCoverage,
     /// The log lines, if logging was requested.
     pub lines: Vec<String>,

@@ -11,27 +11,22 @@ pub(crate) const BATCH: usize = 250;
 /// Rare cases that are searched at the same time.
 const WANTED: usize = 20;
 
-/// Worlds that are kept for a case.
 const REMEMBERED: usize = 10;
 
 /// A case is rare if fewer than one in so many worlds reach it.
 const RARE: u64 = 50;
 
-/// The choice of worlds.
 #[derive(Debug, Default)]
 pub(crate) struct Search {
     is_steered: bool,
-    /// The next new world.
     next: u64,
     coverage: Coverage,
     /// The last worlds that reached each case.
     examples: BTreeMap<Case, VecDeque<u64>>,
-    /// How many variants of a world were run.
     variants: BTreeMap<u64, u64>,
 }
 
 impl Search {
-    /// A search from that world on.
     pub(crate) fn new(first: u64, is_steered: bool) -> Search {
         Search { is_steered, next: first, ..Search::default() }
     }
@@ -49,7 +44,6 @@ impl Search {
         choice.collect()
     }
 
-    /// The cases that the fewest worlds reach.
     fn rare(&self) -> Vec<Case> {
         let reached = self.examples.keys().map(|case| (self.coverage.of(*case), *case));
         let mut rare: Vec<(u64, Case)> =
@@ -67,7 +61,6 @@ impl Search {
         variant(example, *variants)
     }
 
-    /// Adds the cases that a world reached.
     pub(crate) fn learn(&mut self, seed: u64, reached: &WorldCoverage) {
         self.coverage.add(reached);
         if !self.is_steered {
@@ -82,7 +75,6 @@ impl Search {
         }
     }
 
-    /// The cases that all worlds reached.
     pub(crate) fn coverage(&self) -> &Coverage {
         &self.coverage
     }

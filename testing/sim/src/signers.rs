@@ -18,7 +18,6 @@ use crate::faults::Fault;
 use crate::world::World;
 use crate::world::beacon::BlockReading;
 
-/// How long before a slot its actions happen.
 const BEFORE_SLOT_MS: i64 = 500;
 
 /// The random streams with which a lost duty must repeat.
@@ -41,14 +40,10 @@ pub enum Difference {
     Outnumbered,
 }
 
-/// What a pair of worlds has shown.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// How many duties differ in each way.
     pub counts: BTreeMap<Difference, u64>,
-    /// Whether a node has waited for the gap check or searched for it.
     pub has_gap: bool,
-    /// Whether all honest nodes that watch the chain have braked.
     pub has_braked: bool,
 }
 
@@ -90,9 +85,7 @@ pub fn compare(script: &Script) -> Result<Outcome, String> {
     if lost.is_empty() { Ok(outcome) } else { Err(format!("watching the chain costs {lost:?}")) }
 }
 
-/// A world that has run to the end of its script.
 pub struct Finished {
-    /// The world.
     pub world: World,
 }
 

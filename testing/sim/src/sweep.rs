@@ -21,7 +21,6 @@ const MAX_FAILURES: usize = 3;
 /// The default number of slots that a world runs for.
 pub(crate) const SLOTS: u64 = 32;
 
-/// Which worlds to run.
 pub(crate) struct Range {
     pub(crate) first: u64,
     pub(crate) seeds: Option<u64>,
@@ -103,7 +102,6 @@ pub(crate) fn sweep(range: &Range) -> bool {
     !sums.failures.is_empty() || !excesses.is_empty() || !differences.is_empty()
 }
 
-/// Runs these worlds, on all threads.
 fn run_all(range: &Range, clock: &Clock, batch: &[u64], sums: Sums) -> Sums {
     let (next, sums) = (AtomicUsize::new(0), Mutex::new(sums));
     std::thread::scope(|scope| {

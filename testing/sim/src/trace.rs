@@ -6,7 +6,6 @@ use std::fmt::Write;
 
 use slashing::{Signable, Watermark};
 
-/// The events of one validator, one on each line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace(String);
 
@@ -17,13 +16,11 @@ impl Trace {
         self.0.push('\n');
     }
 
-    /// The lines.
     pub fn text(&self) -> &str {
         &self.0
     }
 }
 
-/// The source, the target and the slot.
 pub(crate) fn parts(Watermark { vote, block }: Watermark) -> [i64; 3] {
     let numbers = [vote.map(|vote| vote.source.0), vote.map(|vote| vote.target.0), block.map(|slot| slot.0)];
     numbers.map(|number| number.map_or(-1, |number| i64::try_from(number).unwrap_or(i64::MAX)))

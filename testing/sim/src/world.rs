@@ -87,34 +87,23 @@ pub use self::settings::{BeaconSetup, Settings};
 pub use self::shorthand::{attesting, from_signer, head_event, head_slot, index, leader, of_kind, proposing};
 pub use self::stage::Stage;
 
-/// A simulated cluster.
 pub struct World {
-    /// The settings.
     pub settings: Settings,
-    /// The chain's specification.
     pub spec: Spec,
-    /// The current time.
     pub now: Time,
     /// The nodes: one for each operator, then duplicates.
     pub nodes: Vec<Node>,
-    /// The chain, with everyone's duties.
     pub chain: Chain,
-    /// What the chain includes of the validators' messages.
     pub on_chain: OnChain,
-    /// Checks the invariants.
     pub checks: Checker,
-    /// The log of all events.
     pub log: Log,
     /// The traces for the proof, if they are kept.
     pub(crate) traces: Option<traces::Traces>,
     observer: Option<Box<dyn Observer>>,
-    /// Measures what duties cost.
     pub(crate) meter: Meter,
     /// The everyday problem of a node while no duty may be missed.
     pub(crate) routine_fault: Option<(RoutineFault, usize)>,
-    /// The cases that honest nodes reached.
     pub(crate) reached: WorldCoverage,
-    /// How signatures are made.
     pub(crate) cryptography: Cryptography,
     pub(crate) random: Random,
     /// The stream for watching the beacon nodes, which leaves the other choices of a seed as they are.
@@ -128,11 +117,9 @@ pub struct World {
     outputs: Vec<Output>,
     requests: u64,
     queries: u64,
-    /// Which node sent each watermark query.
     requesters: BTreeMap<WatermarkQueryId, usize>,
     /// The watermarks that each node knew as the last slots began, kept while a duplicate runs.
     earlier_watermarks: VecDeque<Vec<PeerWatermarks>>,
-    /// The changes of the fee recipient that the operators have made.
     fee_changes: Vec<FeeChange>,
 }
 
@@ -144,35 +131,26 @@ pub struct Node {
     pub rules: ConsensusRules,
     /// None while the node is down.
     pub engine: Option<Engine>,
-    /// The clock of the node and its validator client.
     pub clock: Clock,
     /// How far the machine's wall time is ahead of that clock, in nanoseconds.
     pub wall_ahead_ns: i64,
     /// When the node's clock has last caught up with wall time.
     clock_jumped_at: Option<Time>,
-    /// Whether a comparison of the two clocks is scheduled.
     compares_wall_time: bool,
     /// Its first beacon node.
     pub beacon: Beacon,
-    /// Its further beacon nodes, and how it uses all of them.
     pub endpoints: Endpoints,
     /// The validators that the marker of a doppelganger check on its disk lists.
     pub unchecked: BTreeSet<GroupKey>,
-    /// How many block searches it has requested.
     pub searches: u64,
-    /// Its brake.
     pub brake: BrakeState,
-    /// How its validator client behaves.
     pub client: Client,
-    /// What its validator client keeps.
     pub memory: Memory,
     /// Whether the node announces to its peers that it accepts several contributions from one validator. `None` if it announces nothing.
     pub reads_plurals: Option<bool>,
-    /// How it lies when it leads.
     pub lie: Option<Lie>,
     /// The program of a liar. None for an honest node.
     pub program: Option<Box<dyn Program>>,
-    /// How far it is with the attestations of the slot.
     pub stage: Stage,
     /// Outputs after which it crashes.
     pub crashes_after: Option<u32>,
@@ -180,37 +158,28 @@ pub struct Node {
     pub disk: Disk,
     /// A backup of the disk.
     pub(crate) copy: Option<(MemoryStore, PeerMemory)>,
-    /// Its part in the rollback check.
     pub rollback_check: RollbackCheck,
     /// Whether its worker threads lose their jobs.
     pub workers_are_lost: bool,
-    /// The fee recipient of its cluster lock.
     pub fee_recipient: Address,
     /// The events that the node's engine has emitted, each with its time.
     pub events: Vec<(Time, EngineEvent)>,
-    /// The requests that it refused.
     pub rejections: Vec<(Time, ClientAction, Reason)>,
     /// The node's responses to its validator client's submissions, with one result per item.
     pub received: Vec<(ClientAction, Vec<Result<(), Reason>>)>,
     /// The node's responses to queries about which validators aggregate.
     pub verdicts: Vec<(ClientAction, Vec<bool>)>,
-    /// When it sent builder registrations.
     pub registrations: Vec<(Time, Epoch)>,
-    /// The aggregators that it subscribed with its beacon node.
     pub subscriptions: Vec<eth::AttesterDuty>,
-    /// The values that it requested from its beacon node.
     pub fetches: Vec<(Time, Duty)>,
     /// The epochs whose duties it requested from its beacon node.
     pub resolves: Vec<(Time, Epoch)>,
-    /// The consensus messages that it sent.
     pub votes: Vec<(Duty, Kind)>,
     /// The other messages of the fast protocol that it sent, without its statuses and reports.
     pub messages: Vec<(To, duty::PeerMessage)>,
     /// The partial signatures that it sent.
     pub sent_partials: Vec<(To, PartialSet)>,
-    /// The blocks that it published.
     pub blocks: Vec<SignedProposal>,
-    /// The changes of the fee recipient that it knows, each with the epoch in which it learned of it.
     fee_changes: Vec<FeeChange>,
     /// Until when its process is suspended. Its inputs wait until then.
     pub(crate) suspended_until: Time,
@@ -219,32 +188,35 @@ pub struct Node {
     ledger: Option<Ledger<MemoryStore>>,
     actions: BTreeMap<RequestId, (Time, ClientAction)>,
     own: VecDeque<ConsensusMessage>,
-    /// How often it has crashed.
     restarts: u32,
     wake: Option<Time>,
 }
 
 enum Event {
-    /// A slot begins.
     Slot(Slot),
-    /// A beacon node that sees blocks late gets the block of the slot.
     BlockArrives(usize, usize, Slot),
     /// The nodes look on the chain for a block that they have not published themselves.
     SearchBlock(Slot),
-    /// The nodes check what the slot's block includes.
     ReadBlock(Slot),
-    /// The timer of an engine fires.
     Wake(usize),
-    /// A node compares wall time with its clock.
     CompareWallTime(usize),
     /// Restarts a node that requested a restart, unless it has crashed since.
-    Restart { node: usize, restarts: u32 },
-    /// Two nodes connect.
+    Restart {
+        node: usize,
+        restarts: u32,
+    },
     Connect(usize, usize),
     /// An input for an engine, unless the node crashes before.
-    Input { node: usize, restarts: u32, input: Box<Input> },
-    /// A packet arrives at a liar.
-    LiarReceives { node: usize, from: usize, packet: Box<Packet> },
+    Input {
+        node: usize,
+        restarts: u32,
+        input: Box<Input>,
+    },
+    LiarReceives {
+        node: usize,
+        from: usize,
+        packet: Box<Packet>,
+    },
     /// The node publishes again after a failure.
     PublishAgain {
         node: usize,
@@ -253,10 +225,15 @@ enum Event {
         assignments: Vec<Assignment>,
         what: Box<Publication>,
     },
-    /// The validator client sends a request.
-    Query { node: usize, what: ClientAction },
-    /// The validator client submits signatures.
-    Submit { node: usize, what: ClientAction, submission: Box<duty::Submission> },
+    Query {
+        node: usize,
+        what: ClientAction,
+    },
+    Submit {
+        node: usize,
+        what: ClientAction,
+        submission: Box<duty::Submission>,
+    },
 }
 
 impl World {
@@ -347,7 +324,6 @@ impl World {
         Ok(())
     }
 
-    /// Runs until the slot starts.
     pub fn run_until_slot(&mut self, slot: u64) {
         self.run_until(self.at(slot, 0));
     }
@@ -357,7 +333,6 @@ impl World {
         Time(self.spec.slot_start_ns(Slot(slot))).plus_ms(milliseconds)
     }
 
-    /// Gives an engine an input now.
     pub fn inject(&mut self, node: usize, input: Input) {
         self.step(node, input);
     }
@@ -387,7 +362,6 @@ impl World {
         }
     }
 
-    /// Starts the node, and its validator client connects.
     pub fn start(&mut self, node: usize) {
         let validator = self.nodes[node].validator();
         let split_keys = self.settings.split_keys.filter(|_| !self.nodes[node].unchecked.is_empty());
@@ -435,22 +409,18 @@ impl World {
         }
     }
 
-    /// The current slot.
     pub fn slot(&self) -> Slot {
         self.spec.slot_at_ns(self.now.0)
     }
 
-    /// The chain as the node's best beacon node sees it.
     pub fn chain_of(&self, node: usize) -> Chain {
         self.chain.seen_by(self.nodes[node].best_beacon())
     }
 
-    /// The operator of a node.
     pub fn peer(&self, node: usize) -> PeerIndex {
         index(self.nodes[node].peer)
     }
 
-    /// The nodes of other operators.
     pub(crate) fn peers_of(&self, node: usize) -> Vec<usize> {
         let peer = self.nodes[node].peer;
         (0..self.nodes.len()).filter(|other| self.nodes[*other].peer != peer).collect()

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use super::{Release, output, remake, write};
 
-/// The files beside the program, and where each is in the repository.
 const FILES: [(&str, &str); 6] = [
     ("LICENSE-APACHE", "LICENSE-APACHE"),
     ("LICENSE-MIT", "LICENSE-MIT"),

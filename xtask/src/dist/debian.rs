@@ -20,10 +20,8 @@ const FILES: [(&str, &str, u32); 10] = [
     ("usr/share/doc/phalanx/changelog.md", "CHANGELOG.md", 0o644),
 ];
 
-/// What `dpkg` runs.
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
-/// Packs `phalanx_VERSION_ARCHITECTURE.deb`.
 pub(super) fn pack(
     release: &Release,
     program: &Path,
@@ -56,7 +54,6 @@ pub(super) fn pack(
     Ok(package)
 }
 
-/// The package's description.
 fn control(release: &Release, size_kib: u64) -> String {
     crate::read(&release.root.join("packaging/debian/control"))
         .replace("@VERSION@", &release.version)
@@ -72,7 +69,6 @@ fn sums(release: &Release, tree: &Path) -> Result<String, String> {
     output(release.command("md5sum").current_dir(tree).args(names))
 }
 
-/// The size of all files, in KiB.
 fn size(tree: &Path) -> u64 {
     let mut files = Vec::new();
     walk(tree, &mut files);

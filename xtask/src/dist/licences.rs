@@ -8,10 +8,8 @@ use super::program::sources;
 use super::{Release, output};
 use crate::crash_sweep::cargo;
 
-/// The file name prefixes of licence and notice files.
 const NAMES: [&str; 6] = ["license", "licence", "copying", "copyright", "notice", "unlicense"];
 
-/// A crate in the program.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Part {
     pub(super) name: String,
@@ -27,7 +25,6 @@ pub(super) fn parts(release: &Release) -> Result<Vec<Part>, String> {
     Ok(parts.into_iter().collect())
 }
 
-/// A crate from a registry, from a line of the tree.
 fn part(line: &str) -> Option<Part> {
     let (package, licence) = line.split_once('|')?;
     let (name, rest) = package.split_once(" v")?;

@@ -56,7 +56,6 @@ fn cross_linker(target: &str) -> (String, String) {
     (variable, format!("{}-gcc", target.replace("-unknown", "")))
 }
 
-/// Checks that a program names none of the directories that it was made in.
 fn same_everywhere(program: &Path, directories: &[&Path]) -> Result<(), String> {
     let bytes = read(program)?;
     let named = directories.iter().find(|directory| {
@@ -81,7 +80,6 @@ fn flags() -> Result<OsString, String> {
     Ok(flags)
 }
 
-/// The directories of crates' sources, one for each registry.
 pub(super) fn sources() -> Result<Vec<PathBuf>, String> {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cargo")));
@@ -97,7 +95,6 @@ fn run(command: &mut Command) -> Result<(), String> {
     if ended.success() { Ok(()) } else { Err("the program could not be built".to_owned()) }
 }
 
-/// The target of this machine.
 pub(super) fn host() -> Result<String, String> {
     let reported = output(Command::new("rustc").arg("-vV"))?;
     let host = reported.lines().find_map(|line| line.strip_prefix("host: "));

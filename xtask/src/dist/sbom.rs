@@ -44,7 +44,6 @@ fn list(version: &str, parts: &[Part], checksums: &BTreeMap<(&str, &str), &str>)
     })
 }
 
-/// The checksum of each crate, by name and version.
 fn checksums(lock: &str) -> BTreeMap<(&str, &str), &str> {
     let packages = lock.split("[[package]]").filter_map(|package| {
         let find = |key| package.lines().find(|line| line.starts_with(key))?.split('"').nth(1);

@@ -66,7 +66,6 @@ impl Library {
     }
 }
 
-/// One line for each type and library.
 pub(super) fn lines(file: &syn::File) -> Vec<String> {
     let mut collector = Collector(Vec::new());
     collector.visit_file(file);
@@ -126,7 +125,6 @@ fn in_case(identifier: &str, case: Option<&str>) -> String {
     }
 }
 
-/// The tokens inside all attributes of the form `#[path(…)]`.
 fn arguments(attributes: &[Attribute], path: &str) -> Vec<TokenTree> {
     let lists = attributes.iter().filter_map(|attribute| match &attribute.meta {
         Meta::List(list) if list.path.is_ident(path) => Some(list.tokens.clone()),
@@ -139,7 +137,6 @@ fn has_word(attributes: &[Attribute], path: &str, word: &str) -> bool {
     arguments(attributes, path).iter().any(|token| matches!(token, TokenTree::Ident(name) if name == word))
 }
 
-/// The value in `#[path(key = "value")]`.
 fn setting(attributes: &[Attribute], path: &str, key: &str) -> Option<String> {
     arguments(attributes, path).windows(3).find_map(|tokens| match tokens {
         [TokenTree::Ident(name), TokenTree::Punct(_), TokenTree::Literal(value)] if name == key => {

@@ -65,7 +65,6 @@ fn names(file: &syn::File, field: &[TokenTree]) -> Vec<String> {
     }
 }
 
-/// The value of a string literal, or of a constant in the same file.
 fn string_value(file: &syn::File, tokens: &[TokenTree]) -> String {
     let text: String = tokens.iter().map(TokenTree::to_string).collect();
     let constant = file.items.iter().find_map(|item| match item {

@@ -15,7 +15,6 @@ pub(super) const SEEDED: &str = "xtask/seeded-bugs";
 /// Files as they are with all bugs written into them, by their paths below the root.
 pub(super) type Texts = BTreeMap<String, Vec<u8>>;
 
-/// All patches by their paths below the root.
 pub(super) fn patches(root: &Path) -> Vec<String> {
     let of = |directory: &'static str| {
         let files = std::fs::read_dir(root.join(directory)).into_iter().flatten().flatten();
@@ -59,7 +58,6 @@ fn patch_copies(root: &Path, scratch: &Path) -> Result<Texts, Vec<String>> {
     if failures.is_empty() { Ok(files.into_iter().filter_map(text).collect()) } else { Err(failures) }
 }
 
-/// The files that a patch changes.
 fn changed(patch: &str) -> Vec<String> {
     patch
         .lines()
@@ -111,7 +109,6 @@ diff --git a/src/sum.rs b/src/sum.rs
  }
 ";
 
-    /// The patched text of a file.
     fn after(text: &str) -> Result<String, Vec<String>> {
         let root = tempfile::tempdir().expect("a directory");
         let write = |file: &str, text: &str| {

@@ -11,11 +11,9 @@ use std::path::{Path, PathBuf};
 pub enum Input {
     /// The directory with the conformance vectors, in `dvspec` and `eip3076`.
     Vectors,
-    /// The directory with the vectors that the executable consensus specification has made.
     SpecificationVectors,
     /// The directory with the Gloas vectors that Lodestar's released types have made.
     LodestarVectors,
-    /// The Python that has the launchpad's deposit tool.
     DepositTool,
     /// The directory with recorded requests of real validator clients. They are not published.
     ClientRecordings,

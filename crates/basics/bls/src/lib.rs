@@ -29,6 +29,7 @@
 //! Read next: `combine.rs` for combining in batches, `combine/search.rs` for finding invalid signatures, `lagrange.rs` for fast
 //! interpolation, and `batch/verifier.rs` for the batch verification equation.
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![deny(unsafe_code)]
 
 mod batch;

@@ -8,6 +8,7 @@
 //!
 //! Never here (out of scope for this crate): the text of specific errors, and the code that prints them.
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 
 mod printable;

@@ -22,6 +22,7 @@
 //!
 //! **Read next:** [`spec`], [`container`], [`attestation`], [`proposal`], [`containers`].
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 // The files of `containers/sized` are compiled once for each preset.
 #![allow(clippy::duplicate_mod)]

@@ -5,6 +5,7 @@
 //!
 //! **Never here:** any other code, because everything added to this crate is also optimised in debug builds.
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 
 /// Fills `key` with the output of PBKDF2-HMAC-SHA256.

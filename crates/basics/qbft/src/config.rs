@@ -38,7 +38,7 @@ pub struct Config {
 /// with at most f Byzantine nodes, one of any f + 1 consecutive rounds has an honest leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderOrder {
-    /// The peers lead in turn, as in Obol's Charon client. The leader's index is (`offset` + round) modulo the number of peers.
+    /// The peers lead in turn, as in Charon. The leader's index is (`offset` + round) modulo the number of peers.
     Rotating {
         /// The number added to the round to get the leader's index. It varies from one duty's consensus to the next, so that the first
         /// leader changes.

@@ -27,9 +27,9 @@
 //! The algorithm is from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). Each rule cites the
 //! algorithm and line that it implements, as in "algorithm 2:4".
 //!
-//! The messages, leaders and timers are those of Obol's Charon client (`/charon/consensus/qbft/2.0.0`). This crate follows Charon's
-//! departures from the paper only where the paper's correctness proof still holds. In particular, a node never sends a PREPARE for a value
-//! that it has not validated, and never waives a justification.
+//! The messages, leaders and timers are those of Charon (`/charon/consensus/qbft/2.0.0`). This crate follows Charon's departures from the
+//! paper only where the paper's correctness proof still holds. In particular, a node never sends a PREPARE for a value that it has not
+//! validated, and never waives a justification.
 //!
 //! Two rules are specific to Phalanx, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn),
 //! and [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof holds for both.
@@ -43,6 +43,7 @@
 //!
 //! Read next: [`Input`] and [`Output`], then `instance.rs` and the algorithms in its submodules.
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 
 mod ballots;

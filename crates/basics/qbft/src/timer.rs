@@ -6,7 +6,7 @@
 
 use crate::{Round, Time};
 
-/// Computes round deadlines. All nodes in a cluster must use the same timer, including those that run Obol's Charon client.
+/// Computes round deadlines. All nodes in a cluster must use the same timer, including those that run Charon.
 ///
 /// Deadlines count from `anchor`, when the duty is due, so all nodes change rounds together.
 ///
@@ -41,7 +41,7 @@ pub enum Extra {
 }
 
 impl Timer {
-    /// The length of a consensus round in Charon, Obol's distributed validator client, in milliseconds.
+    /// The length of a consensus round in Charon, in milliseconds.
     pub const CHARON_ROUND_MS: u32 = 1_000;
 
     /// Returns when `round` ends. All deadlines are measured from the time at which the duty is due.

@@ -9,6 +9,7 @@
 //!
 //! **Never here:** a clock, a connection, or the meaning of a response. `https::retries` executes these decisions.
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 
 mod backoff;

@@ -75,7 +75,6 @@ fn timed<T>(step: &str, work: impl FnOnce() -> T) -> T {
     done
 }
 
-/// The processor time of this thread.
 fn processor_ms() -> f64 {
     let reported = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let ran_ns: Option<f64> = reported.split(' ').next().and_then(|number| number.parse().ok());

@@ -49,7 +49,6 @@ impl Definition {
         })
     }
 
-    /// The withdrawal credentials of the validator at `position`.
     pub fn withdrawal_credentials(&self, position: usize) -> Option<Hash32> {
         let address = self.addresses_of(position)?.withdrawal.address().unwrap_or_default();
         Some(deposit::withdrawal_credentials(address, self.compounding))
@@ -118,12 +117,10 @@ impl Definition {
 }
 
 impl Network {
-    /// The signing root of a deposit.
     pub fn deposit_root(&self, message: &DepositMessage) -> Root {
         signing_root(message.root(), deposit_domain(self.genesis_fork_version))
     }
 
-    /// The signing root of a builder registration.
     pub fn registration_root(&self, message: &ValidatorRegistration) -> Root {
         signing_root(message.root(), registration_domain(self.genesis_fork_version))
     }

@@ -33,7 +33,6 @@ pub const DATA_MAX: usize = 255;
 /// is 10,000 ETH, and no block has paid a tenth of that.
 pub const TRUSTED_GWEI_MAX: u64 = 10_000_000_000_000;
 
-/// A builder or relay from which proposers request bids.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Builder {
@@ -70,7 +69,6 @@ pub struct BuilderList {
 /// Why a builder list is invalid. These errors are mistakes by the list's author.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBuilder {
-    /// The builder list has more than `BUILDERS_MAX` entries.
     #[error("a cluster can list at most {BUILDERS_MAX} builders")]
     TooMany,
     /// The named builder is listed twice. Two entries count as the same builder if they have the same `Builder::data`, which is usually the

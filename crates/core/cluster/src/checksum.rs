@@ -22,7 +22,6 @@ pub fn shown_address(address: Address) -> String {
     format!("0x{}", with_checksum(address))
 }
 
-/// Returns true if `text`, which parses to `address`, has an invalid checksum.
 pub(crate) fn is_mistyped(text: &str, address: Address) -> bool {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let has = |case: fn(&char) -> bool| digits.chars().any(|digit| case(&digit));

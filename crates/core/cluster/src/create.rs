@@ -28,16 +28,12 @@ pub struct NewCluster {
     pub lock: Lock,
     /// The nodes, in operator order.
     pub nodes: Vec<NewNode>,
-    /// The chain on which the cluster validates.
     pub network: Network,
 }
 
-/// The keys and the ENR of one new node.
 #[derive(Debug)]
 pub struct NewNode {
-    /// The node's identity key.
     pub key: NodeKey,
-    /// The node's ENR, as the lock lists it.
     pub enr: Enr,
     /// The node's share of each validator key, in the lock's order.
     pub shares: Vec<SecretKey>,

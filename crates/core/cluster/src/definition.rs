@@ -32,15 +32,12 @@ pub struct Definition {
     /// A UUID that identifies the cluster. The definition's hashes cover this exact string, so it must not be reformatted.
     /// It ends with the numbers of [removals](Definition::removals) and [imports](Definition::imports), if there have been any.
     pub uuid: String,
-    /// The version of the format.
     pub version: FormatVersion,
     /// Time of creation, RFC 3339, hashed as written; may be empty.
     pub timestamp: String,
-    /// The number of validators.
     pub validator_count: u64,
     /// The number of partial signatures needed for a full signature.
     pub threshold: u64,
-    /// The validators' fee recipients and withdrawal addresses.
     pub addresses: Addresses,
     /// The key generation algorithm: `default`, `frost` or `pedersen`.
     pub dkg_algorithm: String,
@@ -63,17 +60,14 @@ pub struct Definition {
 /// The person who wrote a cluster definition and proposed it to the operators, identified by their wallet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Creator {
-    /// The creator's wallet address.
     pub address: AddressText,
     /// The creator's wallet signature over the definition's `config_hash`, which covers all fields except ENRs and signatures. Empty if
     /// unsigned.
     pub config_signature: Vec<u8>,
 }
 
-/// An operator's entry in the definition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorEntry {
-    /// The operator's wallet address.
     pub address: AddressText,
     /// The ENR of the operator's node, as text. The definition's hash covers this exact text, so it must not be normalised.
     pub enr: String,
@@ -92,10 +86,8 @@ pub enum Addresses {
     Each(Vec<ValidatorAddresses>),
 }
 
-/// One validator's fee recipient and withdrawal address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorAddresses {
-    /// The address that receives the fees from the validator's blocks.
     pub fee_recipient: AddressText,
     /// The address that receives withdrawals.
     pub withdrawal: AddressText,
@@ -112,7 +104,6 @@ impl Definition {
         Definition::try_from(text)
     }
 
-    /// Serializes the definition as the JSON of a definition file.
     pub fn to_json(&self) -> Vec<u8> {
         to_json(&DefinitionText::from(self))
     }

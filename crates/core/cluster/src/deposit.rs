@@ -47,7 +47,6 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// Returns the balance of a validator that was just created by a deposit of `gwei`.
     pub fn of_first_deposit(gwei: u64) -> Balance {
         Balance { actual: gwei, effective: gwei - gwei % GWEI_PER_ETH }
     }
@@ -119,7 +118,6 @@ pub fn withdrawal_address(credentials: &Hash32) -> Option<Address> {
     credentials.0.last_chunk().copied().map(Address)
 }
 
-/// The name of the file with the deposits of this amount.
 pub fn file_name(gwei: u64) -> String {
     if gwei == FULL_DEPOSIT {
         return "deposit-data.json".to_owned();

@@ -20,7 +20,6 @@ pub enum TypedMessage<'a> {
     /// An operator accepts the cluster definition that has this `config_hash`. Used only by definition format v1.3; later versions use
     /// `OperatorConfig`.
     LegacyConfig(Root),
-    /// An operator confirms that this ENR belongs to their node.
     Enr(&'a str),
 }
 

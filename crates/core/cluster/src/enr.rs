@@ -15,7 +15,6 @@ use crate::{NodeKey, NodePublicKey};
 /// An Ethereum Node Record with a verified signature. It is displayed exactly as it was read.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Enr {
-    /// The node's public key.
     pub public_key: NodePublicKey,
     /// The node's public IP address, if the record has one.
     pub ip: Option<Ipv4Addr>,

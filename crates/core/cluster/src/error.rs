@@ -11,109 +11,172 @@ use crate::text::{NotJson, NotText, shown};
 /// The error for an invalid cluster file, key or option. Operators and validators are identified by their index in the file's JSON arrays,
 /// starting at 0.
 #[derive(Clone, Debug, PartialEq, Eq, ThisError)]
-#[expect(missing_docs, reason = "fields say what the message says of them")]
 #[error("{}", self.explain())]
 pub enum Error {
     /// The file is not JSON of the expected shape.
-    Json { file: &'static str, problem: String },
-    /// The file's text encoding is unknown.
-    Text { file: &'static str, problem: NotText },
+    Json {
+        file: &'static str,
+        problem: String,
+    },
+    Text {
+        file: &'static str,
+        problem: NotText,
+    },
     /// A version of the format that this program does not know.
     UnknownVersion(String),
-    /// A field has an invalid value.
-    Field { field: &'static str, expected: &'static str },
-    /// A field of the wrong length.
-    FieldLength { field: &'static str, expected: usize },
-    /// A field is longer than the format allows.
-    TooLong { field: &'static str, limit: usize },
+    Field {
+        field: &'static str,
+        expected: &'static str,
+    },
+    FieldLength {
+        field: &'static str,
+        expected: usize,
+    },
+    TooLong {
+        field: &'static str,
+        limit: usize,
+    },
     /// The definition's `num_validators` does not match the length of its `validators` list.
-    AddressCount { validators: u64, addresses: usize },
+    AddressCount {
+        validators: u64,
+        addresses: usize,
+    },
     /// `num_validators` does not match the length of the lock's `distributed_validators` list.
-    ValidatorCount { announced: u64, found: usize },
+    ValidatorCount {
+        announced: u64,
+        found: usize,
+    },
 
     /// A stored hash does not match the content. The file was modified after it was created, or has fields of another version.
-    HashMismatch { which: StoredHash, stored: Root, computed: Root },
-    /// The cluster has no operators.
+    HashMismatch {
+        which: StoredHash,
+        stored: Root,
+        computed: Root,
+    },
     NoOperators,
     /// The threshold is so low that two conflicting sets of signers may have no honest node in common, or higher than
     /// the number of nodes.
-    Threshold { threshold: u64, nodes: usize, minimum: usize },
-    /// An operator's node record is invalid.
-    Enr { operator: usize, problem: EnrError },
+    Threshold {
+        threshold: u64,
+        nodes: usize,
+        minimum: usize,
+    },
+    Enr {
+        operator: usize,
+        problem: EnrError,
+    },
     /// Two operators have the same key. They would be one peer with two votes.
-    SameNode { first: usize, second: usize },
+    SameNode {
+        first: usize,
+        second: usize,
+    },
     /// The network is unknown, so there is no chain ID to check wallet signatures against.
     UnknownNetwork(Version),
-    /// A wallet's signature is missing or wrong.
-    WalletSignature { what: WalletSignature },
+    WalletSignature {
+        what: WalletSignature,
+    },
 
     /// Two copies of a cluster definition cannot have their wallet signatures merged, because they also differ in other fields.
     OtherDefinition,
-    /// The key generation algorithm is unknown.
     KeyAlgorithm(String),
-    /// The consensus protocol is unknown.
     ConsensusProtocol(String),
 
-    /// A validator's number of shares differs from the number of operators.
-    ShareCount { validator: usize, found: usize, nodes: usize },
+    ShareCount {
+        validator: usize,
+        found: usize,
+        nodes: usize,
+    },
     /// A public key of a validator or of a key share appears twice in the cluster lock. `validator` is the position of the validator where
     /// it appears the second time.
-    DuplicateKey { validator: usize, key: eth::PublicKeyBytes },
+    DuplicateKey {
+        validator: usize,
+        key: eth::PublicKeyBytes,
+    },
     /// A validator's key is not a valid point.
-    GroupKey { validator: usize, problem: bls::Error },
+    GroupKey {
+        validator: usize,
+        problem: bls::Error,
+    },
     /// A share's key is not a valid point.
-    ShareKey { validator: usize, share: usize, problem: bls::Error },
+    ShareKey {
+        validator: usize,
+        share: usize,
+        problem: bls::Error,
+    },
     /// The share keys do not combine to the validator's group key.
-    Sharing { validator: usize, problem: bls::Error },
-    /// The aggregate signature of the lock hash is wrong.
-    SignatureAggregate { shares: usize },
-    /// A builder registration is missing or wrong.
-    Registration { validator: usize, problem: RegistrationProblem },
+    Sharing {
+        validator: usize,
+        problem: bls::Error,
+    },
+    SignatureAggregate {
+        shares: usize,
+    },
+    Registration {
+        validator: usize,
+        problem: RegistrationProblem,
+    },
     /// A validator's deposit data in the cluster lock has the wrong public key, the wrong withdrawal address or an invalid signature.
-    Deposit { validator: usize, problem: DepositProblem },
-    /// The number of node signatures differs from the number of operators.
-    NodeSignatureCount { found: usize, nodes: usize },
-    /// A node's signature of the lock hash is wrong.
-    NodeSignature { operator: usize },
-    /// The key is not one of this cluster's node keys.
+    Deposit {
+        validator: usize,
+        problem: DepositProblem,
+    },
+    NodeSignatureCount {
+        found: usize,
+        nodes: usize,
+    },
+    NodeSignature {
+        operator: usize,
+    },
     NotAnOperator(String),
 
-    /// A node key file has the wrong format.
     NodeKeyText,
     /// The secret in a node key file is not a valid secp256k1 scalar.
     NodeKeyRange,
-    /// A node's public key is invalid.
     NodePublicKey,
     /// The random number generator is broken. While generating a node key, it twice in a row returned bytes that are not a valid secp256k1
     /// secret key.
     Randomness,
 
-    /// The number of nodes is out of range.
     NodeCount(usize),
-    /// The number of validators is out of range.
     NewValidatorCount(usize),
     /// The wrong number of fee recipient or withdrawal addresses was given for new validators. Expected either one address for all, or one
     /// per validator.
-    NewAddressCount { what: &'static str, found: usize, validators: usize },
+    NewAddressCount {
+        what: &'static str,
+        found: usize,
+        validators: usize,
+    },
     /// An address is the zero address. Nobody has its key, so funds sent there are lost.
-    ZeroAddress { what: &'static str },
+    ZeroAddress {
+        what: &'static str,
+    },
     /// The text is not an address.
     Address(#[from] eth::HexError),
     /// The address has a wrong EIP-55 checksum.
     AddressChecksum(String),
     /// Expected either no wallet addresses, or one per operator.
-    WalletCount { found: usize, nodes: usize },
+    WalletCount {
+        found: usize,
+        nodes: usize,
+    },
     /// Wallet addresses were given for a new cluster's operators, but not for the author of its cluster definition (the creator). If the
     /// operators sign the definition, the creator must sign it too.
     NoCreator,
     /// Expected either no node addresses, or one per node.
-    EndpointCount { found: usize, nodes: usize },
-    /// A deposit's amount is out of range.
-    DepositAmount { gwei: u64, maximum_eth: u64 },
-    /// The deposits are too small to activate a validator.
-    DepositSum { gwei: u64 },
-    /// A secret key is given twice.
-    SameSecret { key: eth::PublicKeyBytes },
+    EndpointCount {
+        found: usize,
+        nodes: usize,
+    },
+    DepositAmount {
+        gwei: u64,
+        maximum_eth: u64,
+    },
+    DepositSum {
+        gwei: u64,
+    },
+    SameSecret {
+        key: eth::PublicKeyBytes,
+    },
     /// A key could not be split.
     Split(bls::Error),
 }
@@ -325,7 +388,6 @@ impl Error {
 /// The longest node record that EIP-778 allows, in bytes before base64.
 pub(crate) const ENR_BYTES_MAX: usize = 300;
 
-/// A node record is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ThisError)]
 #[error("{}", self.explain())]
 pub enum EnrError {
@@ -378,7 +440,6 @@ pub enum StoredHash {
     Config,
     /// The file's `definition_hash` field. It covers the whole cluster definition, including the operators' ENRs and signatures.
     Definition,
-    /// The hash of the lock.
     Lock,
 }
 
@@ -420,14 +481,11 @@ impl fmt::Display for WalletSignature {
     }
 }
 
-/// Why a builder registration in a lock is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistrationProblem {
     /// The cluster lock has no builder registration for the validator, although its format version (v1.7 or later) requires one.
     Missing,
-    /// The registration is for another validator.
     OtherValidator,
-    /// The registration's fee recipient differs from the definition's.
     FeeRecipient,
     /// The registration is not signed by the validator for this network.
     Signature,
@@ -444,12 +502,9 @@ impl fmt::Display for RegistrationProblem {
     }
 }
 
-/// Why a deposit in a lock is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DepositProblem {
-    /// The deposit is for another validator.
     OtherValidator,
-    /// The deposit's withdrawal address differs from the definition's.
     Withdrawal,
     /// The deposit is not signed by the validator for this network.
     Signature,

@@ -7,12 +7,10 @@ use serde::de::IgnoredAny;
 use crate::text::from_json;
 use crate::{Definition, Error, Lock};
 
-/// A parsed file that is either a cluster definition or a cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterFile {
     /// A cluster definition, made before the key ceremony.
     Definition(Box<Definition>),
-    /// A cluster lock, the result of the key ceremony.
     Lock(Box<Lock>),
 }
 
@@ -45,7 +43,6 @@ impl ClusterFile {
         }
     }
 
-    /// Serializes the definition or lock as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         match self {
             ClusterFile::Definition(definition) => definition.to_json(),

@@ -40,13 +40,10 @@ pub struct Registered {
 /// One beacon node's view of a lock's validators and their pending deposits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
-    /// The slot of the beacon node's head.
     pub head: Slot,
     /// The wall-clock slot on this machine at the moment when `head` was received. Comparing the two shows how old the head was.
     pub present: Slot,
-    /// Whether the beacon node's execution client has verified the head.
     pub is_verified: bool,
-    /// The lock's validators that are already on the chain.
     pub validators: BTreeMap<GroupKey, Registered>,
     /// The pending deposits, in queue order. `None` if the queue is unknown.
     pub queue: Option<Vec<DepositData>>,
@@ -135,7 +132,6 @@ impl Advice {
     }
 }
 
-/// A validator that needs one more deposit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopUp {
     /// The public key of the validator that needs another deposit.

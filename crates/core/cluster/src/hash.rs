@@ -115,7 +115,6 @@ impl HashWalker {
         self.put_bytes(&number.to_le_bytes());
     }
 
-    /// Appends a boolean.
     pub fn put_bool(&mut self, value: bool) {
         self.put_bytes(&[u8::from(value)]);
     }
@@ -161,7 +160,6 @@ impl HashWalker {
         Ok(())
     }
 
-    /// Returns the Merkle root of all fields that were added to this hasher.
     pub fn root(mut self) -> [u8; 32] {
         self.merkleize(Mark(0));
         self.chunks[0]

@@ -67,7 +67,6 @@ impl NodeKey {
         Zeroizing::new(self.0.to_secret_bytes())
     }
 
-    /// The public key.
     pub fn public_key(&self) -> NodePublicKey {
         NodePublicKey(self.0.public_key())
     }
@@ -135,7 +134,6 @@ impl NodePublicKey {
         signature.recover(Message::from_digest(*digest)).ok().map(NodePublicKey)
     }
 
-    /// Whether this key made the signature over `digest`.
     pub fn verify(&self, digest: &[u8; 32], signature: &[u8]) -> bool {
         NodePublicKey::recover(digest, signature) == Some(*self)
     }

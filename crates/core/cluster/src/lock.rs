@@ -23,7 +23,6 @@ pub use verify::{CHECKS, Check};
 /// A cluster lock of any version, as read from its file. Trust it only after [`Lock::verify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lock {
-    /// The cluster definition that this lock was created from.
     pub definition: Definition,
     /// The cluster's validators, in the same order as their fee recipients and withdrawal addresses in `definition.addresses`.
     pub validators: Vec<Validator>,
@@ -38,13 +37,10 @@ pub struct Lock {
 /// A distributed validator's entry in the cluster lock: its public keys, addresses, signed deposits and builder registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator {
-    /// The validator's key on the beacon chain.
     pub group_key: GroupKey,
     /// The validator's share keys. Share number `i` is at index `i - 1`.
     pub shares: Vec<ShareKey>,
-    /// The fee recipient, as in the definition.
     pub fee_recipient: Option<Address>,
-    /// The withdrawal address, as in the definition.
     pub withdrawal: Option<Address>,
     /// Signed deposits that can activate the validator (v1.6 and later; only one before v1.8).
     pub deposits: Vec<DepositData>,
@@ -109,7 +105,6 @@ impl Lock {
         self.validators.iter().filter(|validator| !staying.contains(&validator.group_key)).collect()
     }
 
-    /// Serializes the lock as the JSON of a lock file.
     pub fn to_json(&self) -> Vec<u8> {
         to_json(&LockText::from(self))
     }

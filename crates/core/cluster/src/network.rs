@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use eth::{Epoch, Fork, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, Version};
 
-/// The properties of a chain that cluster files depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     /// The network's name, as used in deposit files and CLI flags.
@@ -24,7 +23,6 @@ pub struct Network {
 /// the chain's real start. It only fills the `timestamp` field of pre-signed builder registrations.
 pub const REHEARSAL: Network = known("rehearsal", [0, 0x72, 0x65, 0x68], [3, 0, 0, 1], 1337, 1_700_000_000);
 
-/// The networks known by name.
 pub const KNOWN: [Network; 7] = [
     known("mainnet", [0, 0, 0, 0], [3, 0, 0, 0], 1, 1_606_824_023),
     known("goerli", [0, 0, 0x10, 0x20], [3, 0, 0x10, 0x20], 5, 1_616_508_000),
@@ -91,7 +89,6 @@ const fn root(hex: &str) -> Root {
 }
 
 impl Network {
-    /// The known network with this name.
     pub fn from_name(name: &str) -> Option<Network> {
         KNOWN.into_iter().find(|network| network.name == name)
     }
@@ -134,7 +131,6 @@ impl Network {
         Some(KnownChain::new(Spec { config_name: self.name.to_string(), forks, ..defaults }, settled))
     }
 
-    /// The known network with this genesis fork version.
     pub fn from_fork_version(version: Version) -> Option<Network> {
         KNOWN.into_iter().find(|network| network.genesis_fork_version == version)
     }

@@ -7,9 +7,7 @@ use crate::{Definition, Enr, Error, NodePublicKey};
 /// A cluster operator, identified by the ENR and public key of the node that they run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operator {
-    /// The node's ENR.
     pub enr: Enr,
-    /// The node's public key, taken from its ENR.
     pub public_key: NodePublicKey,
 }
 

@@ -18,71 +18,52 @@ use crate::GroupKey;
 pub enum Signed {
     /// An attestation. The signature covers only `data`, and not the `validator` and `committee` indices.
     Attestation {
-        /// The signed data.
         data: AttestationData,
         /// The attesting validator, if the sender included it.
         validator: Option<ValidatorIndex>,
-        /// The index of the validator's committee.
         committee: CommitteeIndex,
     },
-    /// A block.
     Block(Arc<Proposal>),
     /// A block root that came with a peer's partial signature, without the block itself. This node never signs this variant. To publish the
     /// block, the node takes it from the consensus decision.
     BlockRoot {
         /// The block's slot. The slot only selects the fork of the signing domain, so the signature does not prove the slot.
         slot: Slot,
-        /// The block's root.
         root: Root,
     },
-    /// A RANDAO reveal.
     Randao {
-        /// The signed epoch.
         epoch: Epoch,
     },
     /// A selection proof, which decides whether a validator aggregates its committee's attestations. The signature does not cover the
     /// validator index.
     CommitteeSelection {
-        /// The signed slot.
         slot: Slot,
-        /// The validator that makes the proof.
         validator: ValidatorIndex,
     },
-    /// An aggregate of a committee's attestations.
     Aggregate(Arc<AggregateAndProof>),
     /// A sync committee message, which votes for the head block. As in the consensus specification, the signed data is only the block root,
     /// and not `slot` or `validator`.
     SyncMessage {
-        /// The slot of the message.
         slot: Slot,
-        /// The signed block root.
         block: Root,
-        /// The sync committee member that signs.
         validator: ValidatorIndex,
     },
     /// A selection proof, which decides whether a validator aggregates for a sync subcommittee. The signature does not cover the validator
     /// index.
     SyncSelection {
-        /// The signed slot and subcommittee.
         data: SyncAggregatorSelectionData,
-        /// The validator that makes the proof.
         validator: ValidatorIndex,
     },
-    /// An aggregate of a sync subcommittee's messages.
     Contribution(Arc<ContributionAndProof>),
-    /// A voluntary exit.
     Exit(VoluntaryExit),
     /// An execution payload that the proposer built itself (Gloas). The signature covers the root of the payload envelope. The block's slot
     /// is stored only to select the signing domain.
     Payload {
-        /// The slot of the payload's block.
         slot: Slot,
-        /// The root of the execution payload envelope.
         root: Root,
     },
     /// A payload attestation. The signature covers only `data`, and not the validator's index.
     PayloadAttestation {
-        /// The signed data.
         data: PayloadAttestationData,
         /// The attesting validator, which is a member of the payload timeliness committee.
         validator: ValidatorIndex,
@@ -97,7 +78,6 @@ pub enum Signed {
 /// for several sync subcommittees, or requests bids from several block builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Assignment {
-    /// The validator.
     pub key: GroupKey,
     /// A number that tells apart the messages that one validator signs for the same duty:
     ///

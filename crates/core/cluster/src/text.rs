@@ -52,7 +52,6 @@ impl Explain for NotText {
     }
 }
 
-/// A file is not JSON of the expected shape.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotJson {
     /// The file is not valid text in a supported encoding: UTF-8, or UTF-16 with a byte order mark.

@@ -29,16 +29,12 @@ const MOST_ATTEMPTS: usize = 1_024;
 pub enum Component {
     /// The cluster as a whole. Used for results that are not attributed to any one node, such as whether a duty was completed or missed.
     Cluster,
-    /// One of this node's beacon nodes.
     BeaconNode(String),
     /// This node's keystores, or one of its remote signers. Holds the display name: "this node's keystores", or "the remote signer"
     /// followed by its address.
     Signer(String),
-    /// This node's validator client.
     ValidatorClient,
-    /// A node of the cluster, identified by its peer name.
     Peer(String),
-    /// One of this node's configured block builders, identified by its name.
     Builder(String),
     /// The names of all of this node's configured builders, treated as one component. A failure of this component means that a block was
     /// built without bids from some of them.
@@ -58,7 +54,6 @@ pub enum Work {
     /// A remote signer's task of signing one of the message types that Gloas adds or changes. Holds the name of the type, such as "proposer
     /// preferences".
     Message(String),
-    /// Requesting builders' bids for a block.
     Bids,
     /// Paying a proposed block's fees to the validator's fee recipient. This counts as failed if the recipient did not get them in full.
     Fees,
@@ -88,7 +83,6 @@ pub enum Fault {
     Gloas(Vec<Gap>),
 }
 
-/// Why a duty was missed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Miss {
@@ -103,14 +97,12 @@ pub enum Miss {
     AtRelay,
     /// The block was published late, this many milliseconds into its slot.
     Late(i64),
-    /// Too few nodes were connected during the duty's slot.
     TooFewNodes,
     /// This node has no record of working on the duty, for example because it was not running. It learnt of the miss only later, from the
     /// validator's on-chain rewards.
     Unseen,
 }
 
-/// What was wrong with a beacon node's block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BuildFault {
@@ -120,7 +112,6 @@ pub enum BuildFault {
     Slow(i64),
     /// The block has no transactions, so it earns no fees. This counts as a fault only on networks that always have transactions.
     Empty,
-    /// The block has the wrong fee recipient.
     FeeRecipient,
 }
 
@@ -136,7 +127,6 @@ pub enum LostBids {
     Spoiled,
 }
 
-/// How a block's fees were lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeLoss {
@@ -153,7 +143,6 @@ pub enum FeeLoss {
 /// The result of the latest attempt by one component, such as a beacon node, at one task, such as building a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The component that attempted `work`, such as a beacon node or a signer.
     #[serde(rename = "party")]
     pub component: Component,
     /// The task that the component attempted, such as building or publishing a block.
@@ -222,7 +211,6 @@ impl Attempts {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }
 
-    /// Returns the latest attempt by `component` at `work`, such as a beacon node's latest attempt to build a block.
     pub fn latest(&self, component: &Component, work: &Work) -> Option<&Attempt> {
         self.0.iter().find(|attempt| attempt.component == *component && attempt.work == *work)
     }

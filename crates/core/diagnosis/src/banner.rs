@@ -15,18 +15,15 @@ use crate::words::sentence;
 /// The status summary: a headline that says whether the validators are earning, and a list of problems.
 #[derive(Clone, Debug, Serialize)]
 pub struct Banner {
-    /// The state of the cluster in one line.
     pub headline: String,
     /// The problems to show under the headline, worst first.
     pub problems: Vec<Problem>,
 }
 
-/// One problem listed under the banner's headline.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Problem {
     /// A machine-readable identifier for the kind of problem, such as a full disk or an offline peer.
     pub key: Subject,
-    /// How urgent the problem is.
     pub severity: Severity,
     /// What is wrong, as a sentence. Empty if the headline already says so.
     pub cause: String,
@@ -38,13 +35,11 @@ pub struct Problem {
     pub help: String,
 }
 
-/// How urgent a [`Problem`] is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// Duties are being missed, or the stake is at risk.
     Fail,
-    /// Something needs fixing soon.
     #[default]
     Warn,
     /// The node is starting, and needs no help.

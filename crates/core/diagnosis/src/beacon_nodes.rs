@@ -33,7 +33,6 @@ pub fn clients(clients: Clients) -> String {
     }
 }
 
-/// Describes a beacon node's condition in a few words.
 pub const fn condition(condition: Condition) -> &'static str {
     match condition {
         Condition::Healthy => "healthy",
@@ -62,12 +61,10 @@ pub fn endpoint(endpoint: &EndpointReport) -> String {
     if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }
 }
 
-/// Formats the source and target checkpoints for display.
 pub fn checkpoints(Checkpoints { source, target }: Checkpoints) -> String {
     source_and_target((source, target))
 }
 
-/// Formats the source and target checkpoints, each as its epoch and a shortened root.
 pub fn source_and_target((source, target): (Checkpoint, Checkpoint)) -> String {
     let short = |one: Checkpoint| format!("epoch {} (0x{})", one.epoch, const_hex::encode(&one.root.0[..4]));
     format!("source {} and target {}", short(source), short(target))

@@ -15,7 +15,6 @@ use crate::words::{listed, seconds};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BlockSteps {
-    /// The block's slot.
     pub slot: u64,
     /// When this node first requested a block from a beacon node, in milliseconds from the start of the slot.
     pub requested_ms: Option<i64>,

@@ -14,7 +14,6 @@ pub enum Outcome {
     Waiting,
     /// The beacon nodes rejected the exit, and the node retries every epoch.
     Refused,
-    /// A beacon node accepted the exit.
     Published,
     /// This node's operator cancelled the exit with `phalanx exit drop`, so this node no longer submits it. Other nodes may still broadcast
     /// it.
@@ -61,7 +60,6 @@ pub struct Exits {
 }
 
 impl Exits {
-    /// Records that a share has signed this validator's exit for `epoch`.
     pub fn signed(&mut self, key: GroupKey, share: u8, epoch: Epoch) {
         self.open.entry(key).or_default().signers.entry(epoch).or_default().insert(share);
     }
@@ -71,12 +69,10 @@ impl Exits {
         self.own.extend(keys);
     }
 
-    /// Returns the validators that this node's operator wants to exit.
     pub fn own(&self) -> BTreeSet<GroupKey> {
         self.own.clone()
     }
 
-    /// Records the outcome of a fully signed exit, and returns the previous outcome.
     pub fn set_outcome(&mut self, key: GroupKey, outcome: Outcome) -> Option<Outcome> {
         self.open.entry(key).or_default().outcome.replace(outcome)
     }

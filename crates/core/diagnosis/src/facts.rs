@@ -33,7 +33,6 @@ use crate::risk::{Degradation, Risk};
 use crate::shares::{SharesFacts, SharesMessage};
 use crate::status::{Change, Subject};
 
-/// The state of the validator client's `proposer-config.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ProposerConfigState {
     /// The validator client's `proposer-config.json` matches the cluster's settings, or is not in use.
@@ -42,22 +41,14 @@ pub enum ProposerConfigState {
     /// Phalanx recently rewrote `proposer-config.json`, so the validator client needs a restart to load it.
     Rewritten,
     /// The validator client's `proposer-config.json` differs from the cluster's settings, or cannot be read or written.
-    Problem {
-        /// What is wrong with `proposer-config.json`, as a message for the operator.
-        cause: String,
-        /// How to fix it.
-        help: String,
-    },
+    Problem { cause: String, help: String },
 }
 
-/// A snapshot of a node and its cluster, from which the diagnosis derives its findings.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The time of the snapshot, in Unix seconds.
     pub now: u64,
-    /// The current epoch.
     pub epoch: Epoch,
-    /// This node's position among the operators.
     pub me: usize,
     /// The number of working nodes needed to perform a duty. This is the larger of the signing threshold and the number of nodes that QBFT
     /// consensus needs to decide.
@@ -87,7 +78,6 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The ongoing problems that can exist while all duties still succeed, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
-    /// This node's latest proof of a second signer.
     pub evidence: Option<Evidence>,
     /// The problems that this node has checked for since startup and not found, such as a second node running with its key, or a beacon
     /// node rejecting builder registrations.
@@ -155,7 +145,6 @@ pub struct Facts {
     pub active: usize,
     /// True if any validator is known to be in the current or next sync committee.
     pub is_in_sync_committee: bool,
-    /// The number of slashed validators.
     pub slashed: usize,
     /// The number of slashed validators whose slashing the operator has acknowledged, so that it no longer stops this node from signing.
     pub acknowledged: usize,
@@ -230,9 +219,7 @@ pub struct Failure {
     pub position: Option<usize>,
     /// The operation that failed, such as building, signing or publishing a block.
     pub work: Work,
-    /// How the attempt failed.
     pub fault: Fault,
-    /// The slot of the duty.
     pub slot: Slot,
     /// The start of the duty's slot, in Unix seconds.
     pub time: u64,
@@ -270,7 +257,6 @@ pub struct ForkDissent {
     pub agreeing: Vec<String>,
 }
 
-/// A starting node's progress in decrypting its keystores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedKeystores {
     /// The number of validators whose key shares are ready to sign.
@@ -293,7 +279,6 @@ pub enum Wait {
     /// The node was restored from a backup, and the cluster has reshared its keys since that backup. The node is fetching its new key
     /// shares from peers, which store an encrypted copy.
     NewShares,
-    /// The node is decrypting its keystores.
     Keystores(OpenedKeystores),
 }
 
@@ -317,11 +302,9 @@ pub struct NodeFacts {
     /// The display name of the node's operator: its position, followed by its nickname and peer name, such as `operator 3 (dana,
     /// grand-banner)`.
     pub operator: String,
-    /// How long the node has been running.
     pub age: Age,
     /// True if the peer described here has sent a report about itself to the local node since the local node started.
     pub has_reported: bool,
-    /// True if this node is connected to the peer.
     pub is_connected: bool,
     /// True if the node has stopped responding to pings.
     pub is_silent: bool,
@@ -360,7 +343,7 @@ pub struct NodeFacts {
     /// True if the node cannot attest because the cluster lacks client diversity. The node is configured to attest only if two different
     /// consensus clients and two different execution clients agree on the checkpoints, but the cluster has no second client.
     pub lacks_second_client: bool,
-    /// True if the peer reports that it runs Charon, Obol's distributed validator client, instead of Phalanx.
+    /// True if the peer reports that it runs Charon, instead of Phalanx.
     pub runs_charon: bool,
     /// Which kinds of this operator's components, such as beacon node or remote signer, failed a Gloas readiness test or could not be
     /// tested. Set only for a peer, from that peer's own report.
@@ -377,7 +360,6 @@ pub struct NodeFacts {
 /// The result of one finished duty: how many of its signatures were published, and why the others were not.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    /// The duty's slot.
     pub slot: Slot,
     /// How many of the duty's signed messages, such as attestations, were published. Excludes those that the chain is known not to have
     /// included.

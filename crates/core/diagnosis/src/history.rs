@@ -40,31 +40,22 @@ pub struct History {
     pub duties: BTreeMap<Duty, Steps>,
     pub(crate) planned: BTreeMap<Epoch, Planned>,
     pub(crate) validators: Arc<[ChainValidator]>,
-    /// The public keys of the slashed validators.
     pub(crate) slashed: BTreeSet<PublicKeyBytes>,
-    /// The validators whose slashing the operator has acknowledged.
     pub acknowledged: BTreeSet<ValidatorIndex>,
     pub(crate) changes: u64,
-    /// When the node started.
     pub(crate) started: Option<Time>,
 }
 
 /// One of the cluster's validators, as last reported by a beacon node.
 #[derive(Clone, Debug)]
 pub struct ChainValidator {
-    /// The validator index.
     pub index: ValidatorIndex,
-    /// The validator's public key.
     pub key: PublicKeyBytes,
-    /// The validator's status, using the Beacon API's names.
     pub status: &'static str,
-    /// The validator's balance, in Gwei.
     pub balance_gwei: u64,
-    /// Whether the validator has duties.
     pub is_active: bool,
     /// The activation epoch, if the validator is still waiting for it.
     pub activates_in: Option<Epoch>,
-    /// Whether the validator is slashed.
     pub is_slashed: bool,
 }
 
@@ -129,7 +120,6 @@ pub struct Steps {
     /// It stands in for all of the duty's validators when a signing success or failure is attributed to a signer. That signer is whichever
     /// holds the validator's key share: the local keystores, a remote signer, or the validator client.
     pub first_key: Option<GroupKey>,
-    /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
     /// For a block proposal, a pair of nodes: the one whose turn it was to lead consensus, and the one that actually first proposed the
     /// agreed block. They differ if another node took over as leader.
@@ -216,18 +206,13 @@ impl Steps {
     }
 }
 
-/// What an unfinished duty waits for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stall {
-    /// The duty is waiting for data from the beacon node.
     #[default]
     Fetch,
-    /// The duty is waiting for the cluster to reach consensus.
     Consensus,
-    /// The duty is waiting for this node's partial signature.
     OwnSignature,
-    /// The duty is waiting for the peers' partial signatures.
     PeersSignatures,
     /// The duty is waiting for a beacon node to accept the signed message.
     Publication,
@@ -260,12 +245,10 @@ impl Inclusion {
 }
 
 impl History {
-    /// The history of a node that started at this time.
     pub(crate) fn since(started: Time) -> History {
         History { started: Some(started), ..History::default() }
     }
 
-    /// Updates the history with an event that the engine emitted at `now`.
     pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, key } => {
@@ -363,7 +346,6 @@ impl History {
         self.count_change();
     }
 
-    /// Replaces the on-chain state of the cluster's validators.
     pub fn set_validators(&mut self, validators: Arc<[ChainValidator]>) {
         self.slashed = validators
             .iter()
@@ -374,12 +356,10 @@ impl History {
         self.count_change();
     }
 
-    /// The cluster's validators on the chain.
     pub fn validators(&self) -> Arc<[ChainValidator]> {
         Arc::clone(&self.validators)
     }
 
-    /// The leader of the round in which the cluster agreed on the slot's block.
     pub fn leader_of_block(&self, slot: Slot) -> Option<PeerIndex> {
         self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
     }

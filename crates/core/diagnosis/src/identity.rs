@@ -3,15 +3,11 @@
 /// The fixed properties of a running node and its cluster, such as names, sizes and version.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
-    /// The network's name.
     pub network: String,
-    /// The hash of the cluster lock.
     pub lock_hash: eth::Root,
-    /// How many operators there are.
     pub operators: usize,
     /// The number of partial signatures needed for a group signature.
     pub threshold: usize,
-    /// How many validators there are.
     pub validators: usize,
     /// This node's generated name, such as `iron-horse`. Unlike the nickname, it is derived from the node's peer ID.
     pub peer_name: String,
@@ -22,9 +18,7 @@ pub struct Identity {
     pub cluster: String,
     /// True if the node is part of a fleet: one operator's nodes in several clusters. Commands must then specify this node's directory.
     pub is_in_fleet: bool,
-    /// The version of this program.
     pub version: String,
-    /// The commit that this program was built from.
     pub git_hash: String,
     /// Every peer's name, in the operators' order.
     pub peers: Vec<String>,

@@ -12,7 +12,6 @@ use eth::{Address, Version};
 /// The addresses of Lido's two vault contracts on one network: one for withdrawals, and one for execution layer rewards.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Vaults {
-    /// The network's name.
     pub network: &'static str,
     genesis_fork_version: Version,
     /// The Withdrawal Vault, which is the withdrawal address of Lido's validators.
@@ -141,9 +140,7 @@ pub fn fee_warnings(chain: Version, validators: impl IntoIterator<Item = (Addres
 /// Where one validator's stake and fees go now.
 #[derive(Clone, Copy, Debug)]
 pub struct Payout {
-    /// The validator's public key.
     pub key: GroupKey,
-    /// The validator's withdrawal address.
     pub withdrawal: Address,
     /// The fee recipient now in effect. It differs from the one in the cluster lock if the operators have changed it since.
     pub fee_recipient: Address,

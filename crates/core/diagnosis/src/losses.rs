@@ -30,7 +30,6 @@ const UNPAID: &str = "which costs no rewards but weakens the network";
 /// - At least one miss in the latest `recent` slots.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// The kind of duty whose misses this rule counts.
     pub kind: DutyKind,
     /// The plural name for this kind of duty, such as "Blocks", capitalised to start a sentence.
     pub what: &'static str,

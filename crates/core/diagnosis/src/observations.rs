@@ -52,24 +52,19 @@ pub enum BeaconNode {
     Down,
     /// The beacon node is responding.
     Up {
-        /// Whether the beacon node is syncing.
         syncing: bool,
-        /// How many slots the beacon node is behind.
         behind: u64,
         /// The beacon node's peer count, if it reports one.
         peers: Option<u64>,
     },
 }
 
-/// The node's keystores and remote signers.
 pub trait OwnSigners: Send + Sync {
     /// Returns true if the node's keystores or any of its remote signers hold a key share of the validator `key`.
     fn has_share_of(&self, key: &GroupKey) -> bool;
     /// Returns the display name of the keystores or remote signer that should sign for the validator `key`.
     fn name_for(&self, key: &GroupKey) -> String;
-    /// Returns the number of validators that these signers sign for.
     fn validator_count(&self) -> usize;
-    /// Returns true if `name` is the display name of one of the node's signers, meaning its keystores or a remote signer.
     fn includes(&self, name: &str) -> bool;
     /// Returns true if some validator's key share is held only by the named signers.
     fn depends_on(&self, names: &BTreeSet<String>) -> bool;
@@ -88,7 +83,6 @@ pub struct Observations {
     /// When a quorum of peers was last connected.
     quorum_at: Time,
     pub(crate) outages: Outages,
-    /// What the peers have reported about themselves.
     pub peers: PeerReports,
     /// Tracks which connected peers are responding.
     pub liveness: Liveness,
@@ -136,11 +130,9 @@ pub struct Observations {
     /// The number of this node's signers that are still starting: its keystores are being decrypted, or a remote signer has not listed its
     /// keys yet.
     pub starting_signers: usize,
-    /// The names of the remote signers that have stopped responding.
     pub silent_signers: BTreeSet<String>,
     /// True if the node has keystores, but could not decrypt any of them.
     pub are_keystores_locked: bool,
-    /// The progress of keystore decryption, while it is running.
     pub opened_keystores: Option<OpenedKeystores>,
     /// Tracks, for each validator, whether this node actually signed its attestations after slashing protection had allowed them.
     pub signing: SigningCoverage,
@@ -163,10 +155,8 @@ pub struct Observations {
     pub(crate) check_passed_in: Option<eth::Slot>,
     /// What has made this node stop signing for all validators (the slashing brake).
     pub(crate) brake: duty::BrakeCauses,
-    /// This node's latest proof of a second signer.
     pub(crate) evidence: Option<duty::Evidence>,
     pub(crate) gap_wait: Option<duty::GapWait>,
-    /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
     /// The current problems that would not show up as missed duties, such as a second node running with this node's key.
     ///
@@ -178,7 +168,6 @@ pub struct Observations {
     /// because it may not have checked yet.
     pub(crate) ruled_out: Vec<Subject>,
 
-    /// Whether this process has started from a restored backup.
     pub is_restored: bool,
     /// True if the key shares that this node restored from a backup are confirmed to be the cluster's current ones. The confirmation comes
     /// either from all peers, or from this node's operator.
@@ -225,7 +214,6 @@ pub struct Observations {
     /// This is set when one of the cluster's validators is found in the next period's committee. Membership in the current committee alone
     /// does not set it.
     pub sync_membership_end: Option<Epoch>,
-    /// The exits that operators have signed.
     pub exits: Exits,
     /// The progress and outcome of the duties in recent epochs.
     pub history: History,
@@ -245,7 +233,6 @@ pub struct Observations {
     /// Only builders whose promises the cluster still trusts when it compares bids are considered. So the entry goes away once the
     /// operators set that builder's `trusted_gwei` to zero.
     pub broken_trust: Option<BrokenTrust>,
-    /// This node's builder configuration, and how it differs from its peers'.
     pub builders: BuilderStatus,
     /// The results of the tests of whether this node's beacon nodes, signers and builders are ready for the Gloas fork.
     pub gloas: GloasResults,
@@ -271,7 +258,6 @@ impl Observations {
         }
     }
 
-    /// Records the connected peers.
     pub fn set_connected(&mut self, peers: BTreeSet<PeerIndex>, now: Time) {
         self.outages.note(peers.len() >= self.needed, now);
         if self.connected.len().max(peers.len()) >= self.needed {

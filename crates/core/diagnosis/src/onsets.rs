@@ -19,7 +19,6 @@ fn problem(finding: &Finding) -> Problem {
 }
 
 impl Onsets {
-    /// Records the current problems, and forgets those that have ended.
     pub fn update(&mut self, problems: &[Finding], now: u64) {
         self.0 = problems.iter().map(|finding| (problem(finding), self.of(finding, now))).collect();
     }

@@ -32,16 +32,13 @@ use self::running_node::RunningNode;
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::words::sentence;
 
-/// The results of all probes in one run of `phalanx check`.
 pub struct Probes {
     /// When the probes ran, in Unix seconds.
     pub now: u64,
     /// The probe results for the host machine: clock synchronisation, the disk that holds the slashing protection database, and any proxy
     /// set in the environment.
     pub machine: Machine,
-    /// This node's beacon nodes.
     pub beacon_nodes: BeaconNodes,
-    /// The builders that this node requests bids from.
     pub builders: Builders,
     /// The result of testing whether this node can bind its P2P port on the local machine.
     pub port: Port,
@@ -56,7 +53,6 @@ pub enum Cluster {
     NotJoined(String),
     /// The cluster files cannot be used. Holds the reason.
     Unusable(String),
-    /// The node is a member of a cluster.
     Joined(Box<Member>),
 }
 

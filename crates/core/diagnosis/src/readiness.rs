@@ -8,7 +8,6 @@ pub enum Readiness {
     Ready = 1,
     /// No beacon node is responding.
     BeaconNodeDown = 2,
-    /// The beacon node is syncing.
     BeaconNodeSyncing = 3,
     /// For the last several slots, this node has been connected to too few peers to form a quorum.
     TooFewPeers = 4,
@@ -48,7 +47,6 @@ pub enum Readiness {
 }
 
 impl Readiness {
-    /// Whether the node can do its duties now.
     pub fn is_ready(self) -> bool {
         matches!(self, Readiness::Ready | Readiness::ForkAhead)
     }

@@ -49,10 +49,8 @@ const RECOVERY: i64 = 10 * WHOLE;
 /// failures. An epoch has 32 slots, so it provides at most 32 independent results.
 const MOST_DUTIES: i64 = 32;
 
-/// The attestation rewards that the chain paid in one epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EpochRewards {
-    /// The epoch in which the attestations were due.
     pub epoch: Epoch,
     /// The number of attestations due from the cluster's unslashed validators, whether or not the chain included them.
     pub attestations: i64,

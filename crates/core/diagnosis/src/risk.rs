@@ -58,7 +58,6 @@ pub enum StoredFile {
     /// The file that records the highest attestation epochs and block slot that each peer has signed for each validator. It is written
     /// every epoch, so these writes double as a regular check that the data directory is writable.
     Watermarks,
-    /// The file of suggested cluster changes, and the operators' responses to them.
     Suggestions,
     /// The file of fee recipient changes that override the addresses in the cluster lock.
     FeeRecipients,

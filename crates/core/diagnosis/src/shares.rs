@@ -23,7 +23,6 @@ const BE_REPLACED: &str =
 /// do, such as when the shares expire.
 #[derive(Clone, Debug, Default)]
 pub struct SharesFacts {
-    /// Whether the key shares are current, or are affected by a cluster change.
     pub state: SharesState,
     /// When this node's key shares expire, in Unix seconds. A cluster change that replaces the shares sets a last epoch in which the old
     /// ones may sign. This is the end of that epoch.
@@ -46,7 +45,6 @@ pub struct SharesFacts {
     pub next_lock_failure: Option<NextLockFailure>,
 }
 
-/// A failure to read or verify the cluster lock that the node should switch to.
 #[derive(Clone, Debug)]
 pub struct NextLockFailure {
     /// Why the node could not read or verify the new cluster lock that it should switch to after a cluster change.
@@ -71,7 +69,6 @@ impl NextLockFailure {
     }
 }
 
-/// A message for the operator about the state of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharesMessage {
     /// The message text: why this node's key shares are expiring or outdated, such as a resharing, and what the operator should do. If the

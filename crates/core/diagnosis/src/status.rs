@@ -22,23 +22,15 @@ pub use crate::step::ChangeKind;
 /// status yet.
 pub const STARTING_PATH: &str = "/starting";
 
-/// The status of a running node, as served at `/status.json`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// The identity and version of the reporting node.
     pub node: Node,
-    /// Whether the node can do its duties.
     pub ready: Ready,
-    /// The cluster's health, and what the operator should do.
     pub verdict: Verdict,
-    /// The current slot.
     pub slot: Slot,
-    /// The current epoch.
     pub epoch: u64,
-    /// The number of slots in an epoch.
     pub slots_per_epoch: u64,
-    /// The length of a slot, in milliseconds.
     pub slot_ms: u64,
     /// The chain's genesis time, in Unix seconds.
     pub genesis_time: u64,
@@ -71,7 +63,6 @@ pub struct NodeStatus {
     /// nodes, which it does within a slot of startup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beacon_nodes: Option<BeaconNodes>,
-    /// The upcoming duties.
     pub next: Outlook,
     /// The duties of recent epochs, latest first.
     pub duties: Vec<DutyStatus>,
@@ -92,19 +83,14 @@ impl NodeStatus {
     }
 }
 
-/// The identity and version of the node that reports the status.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// The node's name in metric labels.
     pub name: String,
     /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name.
     pub operator: Option<String>,
-    /// The node's Phalanx version.
     pub version: String,
-    /// The Git commit that the node was built from.
     pub commit: String,
-    /// The chain's name.
     pub network: String,
     /// The cluster's name, if it has one.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -123,13 +109,11 @@ pub struct Node {
     pub is_reached_from_outside: bool,
 }
 
-/// Whether a node can do its duties.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ready {
     /// The numeric code of the node's [`Readiness`](crate::Readiness).
     pub code: i64,
-    /// Whether the node can do its duties.
     pub is_ready: bool,
     /// Why the node is not ready, and what to do.
     pub text: String,
@@ -139,15 +123,11 @@ pub struct Ready {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Validator {
-    /// The validator's index.
     pub index: ValidatorIndex,
-    /// The validator's public key.
     pub key: String,
     /// The validator's status, as named by the Beacon API.
     pub status: String,
-    /// The validator's balance, in Gwei.
     pub balance_gwei: u64,
-    /// Whether the validator is slashed.
     pub is_slashed: bool,
 }
 
@@ -159,7 +139,6 @@ pub struct Change {
     pub id: String,
     /// What the suggested change would do, such as replace an operator, in machine-readable form.
     pub kind: ChangeKind,
-    /// A short description of the suggested cluster change.
     pub title: String,
     /// The title without its count, such as "exit validators". Empty if the title names operators.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -168,7 +147,6 @@ pub struct Change {
     pub hash: String,
     /// A full description of the suggested cluster change. Once `is_closed` is true, only the addresses or builders that it names.
     pub details: Vec<String>,
-    /// The operator who suggested the change.
     pub author: String,
     /// The progress of the suggested change, as a phrase to display after `title`.
     pub state: String,
@@ -182,9 +160,7 @@ pub struct Change {
     pub is_closed: bool,
     /// Whether this node's operator still has to respond, with `phalanx approve` or `phalanx decline`.
     pub waits_for_me: bool,
-    /// The operators that have approved.
     pub approved: Vec<String>,
-    /// The operators that have declined.
     pub declined: Vec<String>,
     /// The operators that have neither approved nor declined this suggested change.
     pub missing: Vec<String>,
@@ -198,7 +174,6 @@ pub struct Change {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeStage {
-    /// More operators have to approve the suggested cluster change.
     Approvals,
     /// The operators have approved pre-signing voluntary exits. The operator who requested them has yet to save the signed exits as files,
     /// by running `phalanx suggest exit-files` again.
@@ -213,7 +188,6 @@ pub enum ChangeStage {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Peer {
-    /// The node's name in metric labels.
     pub name: String,
     /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name.
     pub operator: Option<String>,
@@ -225,9 +199,7 @@ pub struct Peer {
     /// The peer's software and version, once it has reported them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// Whether this entry is the reporting node.
     pub is_me: bool,
-    /// Whether the reporting node is connected to the peer.
     pub is_connected: bool,
     /// True if this node already runs a new cluster lock, and the peer has that lock ready but still runs the previous one. The nodes
     /// restart one at a time to make this switch, and the peer is waiting for its turn.
@@ -236,7 +208,6 @@ pub struct Peer {
     pub signed: usize,
     /// The number of recent duties that the peer was expected to sign, meaning those that at least one node signed.
     pub expected: usize,
-    /// The number of recent duties that the peer signed late.
     pub late: usize,
     /// A description of the peer's problem. Set if the peer is disconnected, or if it missed or was late for more than a quarter of the
     /// duties.
@@ -271,7 +242,7 @@ pub struct Peer {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
-    /// `fast` for Phalanx's own consensus protocol, or `charon` for the slower one that is compatible with Obol's Charon client.
+    /// `fast` for Phalanx's own consensus protocol, or `charon` for the slower one that is compatible with Charon.
     pub name: String,
     /// The nodes that support only Charon's consensus protocol, and not Phalanx's faster one.
     pub old_peers: Vec<String>,
@@ -287,7 +258,6 @@ pub struct Protocol {
 pub struct BeaconNodes {
     /// This node's beacon nodes, in the configured order.
     pub own: Vec<OwnBeaconNode>,
-    /// The consensus and execution clients that each operator runs.
     pub operators: Vec<OperatorClients>,
     /// Sentences that describe which nodes are on each side of a chain split. Empty if there is no split.
     pub split: Vec<String>,
@@ -295,7 +265,6 @@ pub struct BeaconNodes {
     pub exposure: Exposure,
 }
 
-/// One of this node's beacon nodes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OwnBeaconNode {
@@ -303,7 +272,6 @@ pub struct OwnBeaconNode {
     pub name: String,
     /// The beacon node's role: main, fallback or spare.
     pub role: String,
-    /// The names of the consensus client and the execution client.
     pub clients: String,
     /// The beacon node's health, under the same name as in the metrics: `healthy`, `idle`, `syncing`, `behind`, `unreliable`,
     /// `no_execution`, `other_fork` or `down`.
@@ -317,7 +285,6 @@ pub struct OwnBeaconNode {
     /// How many slots the beacon node is behind. `None` while its head is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots_behind: Option<u64>,
-    /// The beacon node's response time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<i64>,
     /// The slot of the most recent block request to this beacon node. `None` if that request failed, even if an earlier one succeeded, or
@@ -328,11 +295,9 @@ pub struct OwnBeaconNode {
     pub line: String,
 }
 
-/// The consensus and execution client software that one operator runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OperatorClients {
-    /// The operator's name.
     pub name: String,
     /// One description for each of the operator's beacon nodes, such as `Lighthouse + Geth` or `Lighthouse + Geth (fallback, syncing)`. The
     /// brackets appear if the beacon node is a backup (a fallback or a spare), or has a problem. Empty until the operator's node has
@@ -382,9 +347,7 @@ pub enum Harm {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outlook {
-    /// The known upcoming block proposals.
     pub proposals: Vec<(Slot, ValidatorIndex)>,
-    /// How many of the cluster's validators are in the current sync committee.
     pub sync_members: usize,
     /// The number of full slots without a duty, starting at the next slot. Zero while a duty is in progress.
     pub quiet_slots: u64,
@@ -401,7 +364,6 @@ pub struct Outlook {
     pub lines: Vec<String>,
 }
 
-/// Whether the cluster can keep signing while one node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restart {
@@ -421,7 +383,6 @@ pub enum Restart {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DutyStatus {
-    /// The duty's slot.
     pub slot: Slot,
     /// The duty's kind, as returned by [`duty::DutyKind::name`].
     pub kind: String,
@@ -433,7 +394,6 @@ pub struct DutyStatus {
     /// When the cluster reached consensus on the data to sign, in milliseconds from the start of the duty's slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decided: Option<i64>,
-    /// The round in which the cluster reached consensus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round: Option<u64>,
     /// When this node produced its first partial signature for the duty, in milliseconds from the start of the duty's slot.
@@ -474,7 +434,6 @@ pub struct DutyStatus {
     /// The root cause of a missed duty, if known. The reason codes only name the step at which the duty stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// The help text for each reason code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reasons: BTreeMap<String, String>,
     /// The consensus leader's node name, if the duty was missed because the leader did not publish the decided block or send its payload.
@@ -490,13 +449,10 @@ pub struct DutyStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// The duty is in progress.
     Open,
-    /// All of the duty's signatures were published.
     Done,
     /// Only some of the duty's signed messages were published, such as the attestations of two validators out of three.
     Part,
-    /// None of the duty's signatures were published.
     Missed,
     /// This node did not publish all of the duty's signed messages, such as attestations, and could not see whether its peers published the
     /// rest. If `DutyStatus::complete` is set, a threshold of nodes did sign, and only the publication is unknown.

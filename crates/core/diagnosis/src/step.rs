@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::readiness::Readiness;
 
-/// The advice for an operator during a chain split.
 pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changing anything.";
 
 /// The kind of a suggested cluster change. Only the kinds that the diagnosis may advise an operator to suggest, with `phalanx suggest`,
@@ -17,9 +16,7 @@ pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changin
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
-    /// A change of the cluster's builder list.
     Builders,
-    /// The replacement of an operator.
     ReplaceOperator,
     /// Any other kind of cluster change. Also used if the node's status does not give the kind.
     #[default]
@@ -33,7 +30,6 @@ pub enum ChangeKind {
 pub enum Step {
     /// A beacon node is down, so the operator should check that it is running and reachable.
     StartBeaconNode,
-    /// Wait for a beacon node that is syncing.
     AwaitSync,
     /// A beacon node has fallen behind, so the operator should find out why it is not importing blocks.
     CatchUp,
@@ -60,7 +56,6 @@ pub enum Step {
     /// Check the beacon node and its peer count, because messages that it accepted were not included on chain. It may be too poorly
     /// connected to broadcast them.
     ConnectBeaconNode,
-    /// Let a beacon node serve the requests of the block search.
     AllowBlockSearch,
     /// Find out why a beacon node fails to build blocks.
     RepairBuilding,
@@ -71,14 +66,11 @@ pub enum Step {
     FillTransactionPool,
     /// The operator should make sure that nothing overrides the cluster's fee recipient in the blocks that a beacon node builds.
     CorrectFeeRecipient,
-    /// Check that this node's signer is running and has all key shares.
     StartSigner,
     /// This node's signer or validator client is running, but failed to sign a duty such as a block. The operator should look for the error
     /// in its log.
     ReadSignerLog,
-    /// Check this node's network connection.
     CheckOwnNetwork,
-    /// Contact the operators of all failed nodes.
     CallOperators,
     /// Ask this operator to check that their node is running and online.
     StartPeer(String),

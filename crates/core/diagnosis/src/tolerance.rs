@@ -25,7 +25,6 @@ pub fn tolerance(nodes: usize, threshold: usize) -> String {
     }
 }
 
-/// Describes the fault tolerance of the cluster in `definition`.
 pub fn tolerance_of(definition: &Definition) -> String {
     tolerance(definition.operators.len(), definition.threshold as usize)
 }

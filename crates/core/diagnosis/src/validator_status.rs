@@ -86,7 +86,6 @@ impl NextStage {
     }
 }
 
-/// The kind of a validator's withdrawal credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CredentialKind {
@@ -99,7 +98,6 @@ pub enum CredentialKind {
 }
 
 impl CredentialKind {
-    /// The kind of these credentials.
     pub fn of(credentials: &Hash32) -> CredentialKind {
         match credentials.0[0] {
             0x01 => CredentialKind::Execution,
@@ -109,15 +107,12 @@ impl CredentialKind {
     }
 }
 
-/// A summary of the on-chain state of one validator in the cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorSummary {
-    /// The validator's public key.
     #[serde(rename = "public_key")]
     pub key: GroupKey,
     /// The validator's index, once it is on chain.
     pub index: Option<ValidatorIndex>,
-    /// The validator's current lifecycle stage.
     pub stage: Stage,
     /// The lifecycle stage that the validator will reach next by itself, such as active or exited, and when. `None` if no change is under
     /// way, as for an active validator that nobody has asked to exit.
@@ -135,6 +130,5 @@ pub struct ValidatorSummary {
     pub credentials: CredentialKind,
     /// The consolidation target, which receives the stake instead of the withdrawal address.
     pub consolidates_into: Option<ValidatorIndex>,
-    /// The address that currently receives the validator's block fees.
     pub fee_recipient: Address,
 }

@@ -29,9 +29,7 @@ pub(crate) fn seconds(ms: i64) -> String {
 /// A problem's cause and the operator's next step. Both are phrases, which get a capital letter and a full stop when displayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advice {
-    /// What has happened.
     pub cause: String,
-    /// What the operator should do next.
     pub step: Step,
 }
 

@@ -49,7 +49,6 @@ pub(crate) struct Announcements {
 struct OwnAnnouncement {
     announcement: EncodedAnnouncement,
     signatures: BTreeMap<PeerIndex, Vec<u8>>,
-    /// The announcement with the signatures of all operators.
     fully_endorsed: Option<Arc<EndorsedAnnouncement>>,
 }
 

@@ -195,14 +195,12 @@ impl Ceremony {
         self.handover.last_epoch(&self.plan)
     }
 
-    /// Returns the current stage, and the operators that the ceremony is waiting for.
     pub fn waiting(&self) -> Waiting {
         let peers =
             if self.has_stage_begun { self.missing() } else { self.peers.not_yet_at(&self.plan, self.stage) };
         Waiting { stage: self.stage, peers }
     }
 
-    /// Passes an input to the part of the ceremony that handles it.
     fn apply_input(&mut self, input: Input, out: &mut Vec<Output>) -> Result<(), Failure> {
         match input {
             Input::Joined(peer) => self.on_peer_joined(peer, out),
@@ -339,7 +337,6 @@ impl Ceremony {
         missing_per_object.max_by_key(Vec::len).unwrap_or_default()
     }
 
-    /// Returns the objects that the key shares sign in the current stage.
     fn objects_to_sign(&self) -> Vec<SignedObject> {
         match self.stage {
             Stage::Deposits => self.draft.deposits().collect(),

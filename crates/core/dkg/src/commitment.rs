@@ -15,7 +15,6 @@ pub(crate) fn read_commitment(
         .map_err(|problem| Cause::Commitment { validator, problem: problem.to_string() })
 }
 
-/// Checks that a dealer's commitment for a validator has as many points as the threshold.
 pub(crate) fn check_length(validator: u32, threshold: u8, points: &[[u8; 48]]) -> Result<(), Cause> {
     if points.len() == usize::from(threshold) {
         return Ok(());

@@ -62,7 +62,6 @@ pub enum Cause {
     Commitment {
         /// The validator's index among the validators that this key ceremony covers, from 0.
         validator: u32,
-        /// What is wrong with the commitment.
         problem: String,
     },
     /// The dealer's proof of knowledge of its committed secret is invalid. The field is the validator's position in the ceremony.
@@ -75,7 +74,6 @@ pub enum Cause {
     /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
     #[error("it is using a different DKG algorithm than agreed")]
     Algorithm,
-    /// The operator's ephemeral key for the ceremony is invalid.
     #[error("its DKG key is invalid: {0}")]
     CeremonyKey(String),
     /// Two operators announced the same ephemeral key. The ceremony cannot determine which operator copied the key.
@@ -84,7 +82,6 @@ pub enum Cause {
     /// The operator at fault announced public keys for its existing key shares that differ from those in the current cluster lock.
     #[error("its key shares do not match the cluster lock")]
     OldShares,
-    /// The operator sent a message that belongs to another ceremony.
     #[error("its message belongs to a different key ceremony")]
     Session,
     /// The message is not validly signed with the sender's temporary DKG key, which it announced at the start of this key ceremony.
@@ -161,7 +158,6 @@ pub enum Cause {
     /// The operator sent a message that cannot be decoded.
     #[error("it sent a malformed message: {0}")]
     Unreadable(String),
-    /// A peer aborted the ceremony, with this reason.
     #[error("it aborted the key ceremony: {0}")]
     GaveUp(String),
     /// The ceremony's result is invalid, and no operator is known to be at fault.

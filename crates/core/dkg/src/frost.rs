@@ -21,7 +21,6 @@ use crate::per_operator::PerOperator;
 use crate::plan::share_index;
 use crate::{Announcement, Cause, Digest, Failure, FrostCommitment, FrostKey, Import, Plan, Seed, Share};
 
-/// One node's state in the FROST key generation.
 #[derive(Debug)]
 pub(crate) struct Frost {
     me: PeerIndex,

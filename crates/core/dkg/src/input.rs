@@ -12,13 +12,10 @@ use crate::{
 pub enum Input {
     /// A peer has connected or reconnected. Earlier messages to this peer may have been lost.
     Joined(PeerIndex),
-    /// A peer has disconnected.
     Left(PeerIndex),
     /// This node was killed and has restarted: no peer is connected, and some peers may be waiting for this node.
     Restarted,
-    /// A peer reports that it has reached a stage of the ceremony.
     Reached {
-        /// The peer that reported its progress.
         peer: PeerIndex,
         /// The zero-based position of the peer's [`Stage`](crate::Stage) among this ceremony's stages, as returned by `Plan::step`.
         step: u64,
@@ -39,7 +36,6 @@ pub enum Input {
     /// A peer has signed (endorsed) a message that this node wants to broadcast. A broadcast needs every operator's signature, so that its
     /// sender cannot give peers different versions.
     Endorsement {
-        /// The peer that has endorsed this node's broadcast message by signing it.
         by: PeerIndex,
         /// Identifies which of this node's broadcast messages the peer signed. A node broadcasts at most one message per topic.
         topic: Topic,
@@ -49,7 +45,6 @@ pub enum Input {
     /// A peer has broadcast a message, such as its commitments or public keys. The peer first collected every operator's signature
     /// (endorsement) of the message, which shows that all of them saw the same content.
     Announced {
-        /// The peer that sent the announcement.
         from: PeerIndex,
         /// The message that the peer broadcast, with every operator's signature.
         announcement: EndorsedAnnouncement,
@@ -57,37 +52,27 @@ pub enum Input {
     /// A peer sent the secret shares that it generated for this node in FROST key generation. This node adds up all operators' shares to
     /// get its key shares.
     Shares {
-        /// The dealer that sent the shares.
         from: PeerIndex,
-        /// One share for each validator.
         shares: Vec<Share>,
     },
     /// A peer sent a message of the Pedersen DKG protocol.
     Pedersen {
-        /// The peer that sent the message.
         from: PeerIndex,
         /// The message. Its sender broadcasts the same content to every peer.
         message: PedersenMessage,
     },
     /// A peer sent the partial signatures from its key shares.
     Signatures {
-        /// The peer that sent the signatures.
         from: PeerIndex,
-        /// The peer's partial signatures, one for each validator.
         set: SignatureSet,
     },
     /// A peer sent a message that cannot be decoded.
     Unreadable {
-        /// The peer that sent the message.
         from: PeerIndex,
-        /// The decoding error.
         why: String,
     },
-    /// A peer has aborted the ceremony.
     GaveUp {
-        /// The peer that aborted the ceremony.
         peer: PeerIndex,
-        /// The reason that the peer gave.
         why: String,
     },
     /// In a resharing, an upper bound on the epochs in which this node has signed with the key shares being replaced. It is the current

@@ -8,7 +8,6 @@ use crate::keys::Keys;
 use crate::pedersen::Pedersen;
 use crate::{Announcement, Cause, Digest, Failure, Output, PedersenMessage, Plan, Seed, Share};
 
-/// The key generation algorithm of a ceremony, with its state.
 #[derive(Debug)]
 pub(crate) enum KeyGeneration {
     Frost(Frost),
@@ -21,7 +20,7 @@ impl KeyGeneration {
     /// - A resharing, which makes new shares of existing keys, always uses Pedersen.
     /// - A removal of validators deals no shares. It only runs Pedersen's exchange of one-time keys, to which the handover is bound.
     /// - Adding validators to an existing cluster uses FROST if all nodes are known to run Phalanx. The reason is that Pedersen, as
-    ///   implemented by Charon (Obol's distributed validator client), lets a few colluding operators choose and learn a new key.
+    ///   implemented by Charon, lets a few colluding operators choose and learn a new key.
     /// - Any other key ceremony uses the algorithm named in the cluster definition. This includes creating a cluster, which might have
     ///   Charon nodes.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {

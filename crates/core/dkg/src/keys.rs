@@ -10,12 +10,10 @@ pub(crate) struct Keys {
     pub(crate) group: GroupPublicKey,
     /// The public keys of all shares, indexed by share number minus one.
     pub(crate) shares: Vec<SharePublicKey>,
-    /// This node's share of the validator's secret key.
     pub(crate) secret: SecretKey,
 }
 
 impl Keys {
-    /// The public key, which identifies the validator.
     pub(crate) fn group_key(&self) -> GroupKey {
         GroupKey(PublicKeyBytes(self.group.to_bytes()))
     }

@@ -35,21 +35,18 @@ pub enum Topic {
     /// the operator's messages.
     PedersenKeys,
     /// In a resharing, an operator's report of the last epoch in which its old key shares may have signed. It is never sent to nodes that
-    /// run Charon (Obol's distributed validator client), which does not support it.
+    /// run Charon, which does not support it.
     SignedUpTo,
 }
 
 /// A message that an operator broadcasts. Every peer must receive the same content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Announcement {
-    /// The commitments to the operator's secret polynomials, one for each validator.
     FrostCommitments(Vec<FrostCommitment>),
-    /// The public keys that the operator computed for each validator.
     FrostKeys(Vec<FrostKey>),
     /// The node's signature of the new cluster lock's hash: 65 bytes, `R ‖ S ‖ V`. An operator that leaves the cluster sends the fixed
     /// placeholder [`LEAVING`] instead.
     NodeSignature(Vec<u8>),
-    /// The operator's ephemeral key for Pedersen's algorithm.
     PedersenKeys(PedersenKeys),
     /// In a resharing, the operator's report that it has not signed in any epoch after `epoch` with the key shares being replaced.
     SignedUpTo {
@@ -92,9 +89,7 @@ pub struct FrostCommitment {
 pub struct FrostKey {
     /// The validator's position among the new validators, from 0.
     pub validator: u32,
-    /// The validator's public key.
     pub group: [u8; 48],
-    /// The public key of the member's share.
     pub share: [u8; 48],
 }
 
@@ -141,9 +136,7 @@ pub enum SignedObject {
     /// The new validators' deposit messages for one amount. The number is an index into the cluster's list of deposit amounts, which is
     /// sorted smallest first.
     Deposits(u8),
-    /// The validators' builder registrations.
     Registrations,
-    /// The hash of the cluster lock that the key ceremony produces.
     LockHash,
 }
 
@@ -151,7 +144,6 @@ pub enum SignedObject {
 /// validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignatureSet {
-    /// What was signed.
     pub object: SignedObject,
     /// The compressed signatures, sorted by validator public key.
     pub signatures: Vec<(GroupKey, [u8; 96])>,

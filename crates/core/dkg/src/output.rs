@@ -44,7 +44,6 @@ pub enum Output {
     /// Send one peer its copy of a message that this node is broadcasting. Emitted for each peer once all operators have signed the
     /// message, which proves that everyone gets the same version.
     Announce {
-        /// The peer that gets this copy of the broadcast message.
         to: PeerIndex,
         /// The key ceremony message to deliver, such as this node's commitments. It carries every operator's signature, as proof that all
         /// peers get the same version.
@@ -52,24 +51,18 @@ pub enum Output {
     },
     /// Send an operator of the new cluster the secret shares that this node has dealt to it. No other peer may see these shares.
     Shares {
-        /// The recipient.
         to: PeerIndex,
-        /// The secret shares that this node generated for peer `to`, one for each validator.
         shares: Vec<Share>,
     },
     /// Send a message of the Pedersen DKG protocol to a peer.
     ///
-    /// The caller must not resend it on its own. The peer may run Charon (Obol's distributed validator client), which would treat a
-    /// duplicate as a new message.
+    /// The caller must not resend it on its own. The peer may run Charon, which would treat a duplicate as a new message.
     Pedersen {
-        /// The peer to send the message to.
         to: PeerIndex,
-        /// The message, which is the same for all peers.
         message: Arc<PedersenMessage>,
     },
     /// Send the partial signatures from this node's key shares to a peer.
     Signatures {
-        /// The peer to send the signatures to.
         to: PeerIndex,
         /// This node's partial signatures, one for each validator. They sign the deposits, the builder registrations or the cluster lock
         /// hash.
@@ -87,7 +80,6 @@ pub enum Output {
     WithdrawHandover,
     /// Write the new cluster lock and this node's key shares to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
-    /// The ceremony is over, and all operators have their keys.
     Finished,
     /// The ceremony is over, and no operator gets keys. Report the cause to all peers.
     Failed(Failure),
@@ -102,7 +94,7 @@ pub struct CeremonyResult {
     pub shares: Vec<SecretKey>,
     /// In a resharing, the last epoch in which the replaced key shares may sign. `None` for any other key ceremony.
     ///
-    /// Also `None` if nodes may run Charon (Obol's distributed validator client), which cannot agree on such an epoch. All nodes must then
-    /// be stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
+    /// Also `None` if nodes may run Charon, which cannot agree on such an epoch. All nodes must then be stopped for two epochs before the
+    /// new shares are used, so that old and new shares never sign in the same epoch.
     pub last_old_epoch: Option<Epoch>,
 }

@@ -36,7 +36,6 @@ const PHALANX_BATCH_SIZE: usize = 64;
 /// One node's state in the Pedersen key generation or resharing, for all validators.
 #[derive(Debug)]
 pub(crate) struct Pedersen {
-    /// How many validators are processed at the same time.
     batch_size: usize,
     /// Our secret key for this key ceremony only. It signs our messages, and decrypts the secret shares that peers send us. `None` until
     /// `announce_key` generates it.
@@ -61,7 +60,6 @@ pub(crate) struct Pedersen {
     generated: Vec<Keys>,
 }
 
-/// The public keys that a peer has announced for its new shares.
 #[derive(Debug, Default)]
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,
@@ -87,7 +85,6 @@ impl Pedersen {
         }
     }
 
-    /// Generates our ephemeral key, and returns the announcement of its public key.
     pub(crate) fn announce_key(&mut self, plan: &Plan, seed: &Seed) -> Result<Announcement, bls::Error> {
         let ephemeral_secret = SecretKey::random(&mut seed.stream("pedersen key", 0))?;
         let key = ephemeral_secret.public_key();

@@ -33,7 +33,6 @@ impl<T> PerOperator<T> {
         self.0.iter().map(|(peer, item)| (*peer, item))
     }
 
-    /// The expected operators whose item is missing.
     pub(crate) fn missing(&self, expected: impl IntoIterator<Item = PeerIndex>) -> Vec<PeerIndex> {
         expected.into_iter().filter(|peer| !self.0.contains_key(peer)).collect()
     }

@@ -19,9 +19,7 @@ pub use change::{Change, ChangeError, Compatibility, Import, RunningCluster};
 pub struct Plan {
     /// The cluster definition that the operators have agreed on. For a running cluster, this is the definition before the change.
     pub definition: Definition,
-    /// The chain for which deposits and registrations are signed.
     pub network: Network,
-    /// This node's identity key.
     pub key: NodeKey,
     me: PeerIndex,
     nodes: BTreeMap<PeerIndex, Operator>,
@@ -34,13 +32,11 @@ pub struct Plan {
 /// Whether a key ceremony creates a cluster, adds or removes validators, or reshares its existing keys.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// Generate the keys for a new cluster.
     NewCluster,
     /// Generate or import keys for additional validators of a running cluster, which keeps its existing shares.
     MoreValidators(Box<OldCluster>),
     /// Sign a lock that lacks some validators of a running cluster. The others keep their shares.
     FewerValidators(Box<OldCluster>),
-    /// Generate new shares of existing keys.
     Reshare(Box<OldCluster>),
 }
 
@@ -90,7 +86,6 @@ impl Plan {
         self.me
     }
 
-    /// How many operators take part.
     pub fn operators(&self) -> u8 {
         self.nodes.len() as u8
     }
@@ -110,12 +105,10 @@ impl Plan {
         self.nodes.get(&peer).map(|operator| &operator.public_key)
     }
 
-    /// Returns the signing threshold of the new cluster.
     pub fn threshold(&self) -> u8 {
         self.threshold
     }
 
-    /// How many validators get new keys or new shares.
     pub fn validators(&self) -> u32 {
         let count = match &self.purpose {
             Purpose::NewCluster => self.definition.validator_count,
@@ -147,7 +140,6 @@ impl Plan {
         Root(hash_bytes(&parts))
     }
 
-    /// Whether the ceremony makes new shares of existing keys.
     pub fn is_reshare(&self) -> bool {
         self.cluster_to_reshare().is_some()
     }
@@ -166,7 +158,6 @@ impl Plan {
         }
     }
 
-    /// Whether the ceremony generates or imports validator keys.
     pub(crate) fn makes_keys(&self) -> bool {
         matches!(self.purpose, Purpose::NewCluster | Purpose::MoreValidators(_))
     }
@@ -174,8 +165,8 @@ impl Plan {
     /// Whether the nodes switch to the new lock together (a *handover*): the operators agree on the last epoch in which the old lock may
     /// sign. That applies to a resharing, and to a removal or an import of validators.
     ///
-    /// A resharing has no handover if any operator might run Charon, Obol's distributed validator client. In that case, all nodes must be
-    /// stopped for two epochs before the new shares are used, so that old and new shares never sign in the same epoch.
+    /// A resharing has no handover if any operator might run Charon. In that case, all nodes must be stopped for two epochs before the new
+    /// shares are used, so that old and new shares never sign in the same epoch.
     pub fn has_handover(&self) -> bool {
         (!self.makes_keys() || self.import().is_some()) && self.is_phalanx_only()
     }

@@ -17,7 +17,6 @@ use crate::keys::Keys;
 use crate::per_operator::PerOperator;
 use crate::{Cause, Failure, Output, Plan, SignatureSet, SignedObject};
 
-/// The partial signatures collected from all operators.
 #[derive(Debug, Default)]
 pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,
@@ -80,7 +79,6 @@ impl Signatures {
         sets.insert_if_absent(from, Arc::new(set));
     }
 
-    /// Resends our signatures to a peer that has reconnected.
     pub(crate) fn resend(&self, me: PeerIndex, to: PeerIndex, out: &mut Vec<Output>) {
         let own = self.sets.values().filter_map(|sets| sets.of(me));
         out.extend(own.map(|set| Output::Signatures { to, set: Arc::clone(set) }));
@@ -165,7 +163,6 @@ impl Signatures {
         Err(Failure { culprits: holders(plan, wrong_shares.into_iter()), cause: Cause::Signatures(object) })
     }
 
-    /// Decodes all operators' partial signatures of `object`, and groups them by validator.
     fn partials(
         &self,
         plan: &Plan,
@@ -210,7 +207,6 @@ impl Signatures {
     }
 }
 
-/// Appends one operator's partial signatures to the list of each validator.
 fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) {
     for (of_validator, partial) in partials.iter_mut().zip(of_peer) {
         of_validator.push(*partial);

@@ -24,7 +24,6 @@ use slashing::{Ledger, MemoryStore};
 const NODES: u8 = 4;
 const SLOT: Slot = Slot(10);
 
-/// How far a run goes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Until {
     Decided,

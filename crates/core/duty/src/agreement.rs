@@ -49,7 +49,6 @@ const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 /// This is shorter than the normal wait (`OWN_BLOCK_TIMEOUT_MS`), so that half a second of the first consensus round is left for voting.
 const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
-/// This node's consensus state for one duty.
 pub(crate) struct Agreement {
     pub(crate) instance: Instance,
     config: Config,
@@ -62,7 +61,6 @@ pub(crate) struct Agreement {
     /// Once there are f + 1 of them, an honest leader has had its turn. This node may then start to accept proposals that differ from its
     /// own beacon node's view.
     turns: BTreeSet<PeerIndex>,
-    /// The latest round for which each peer has sent a ROUND_CHANGE.
     round_changes: BTreeMap<PeerIndex, Round>,
     pub(crate) decided: Option<Hash>,
     /// When to try to infer the consensus decision from the peers' partial signatures, in case this node misses their COMMITs. This works
@@ -80,8 +78,8 @@ pub(crate) struct Agreement {
     ///
     /// In Phalanx's fast protocol, round 1 of an attestation has no leader. Each node votes for the data from its own beacon node.
     pub(crate) own_vote: Option<Hash>,
-    /// True if one of this node's consensus messages has yet to be sent to the peers that speak only the protocol of Obol's Charon client.
-    /// They need the full value attached for every hash in the message, and this node was missing one of those values.
+    /// True if one of this node's consensus messages has yet to be sent to the peers that speak only the protocol of Charon. They need the
+    /// full value attached for every hash in the message, and this node was missing one of those values.
     pub(crate) owes_old_peers: bool,
     /// Whether nodes may agree to end a stalled consensus round before its timer expires. If so, a high round number does not imply that
     /// much time has passed.
@@ -102,7 +100,6 @@ pub(crate) struct Agreement {
 pub(crate) struct OwnView {
     /// The data that this node proposes in consensus, such as a block or attestation data.
     pub(crate) value: Option<Value>,
-    /// The attestation data that this node would sign.
     pub(crate) attestation: Option<AttestationData>,
     /// Whether the beacon node knows and has verified each block that a consensus proposal builds on or attests to. An entry is `None`
     /// until the beacon node responds.
@@ -159,7 +156,6 @@ pub(crate) struct OwnView {
     /// The pending requests and the responses so far, when several beacon nodes are queried in parallel for the duty's block or attestation
     /// data.
     pub(crate) fan_out: FanOut,
-    /// When to retry the request to the beacon node.
     pub(crate) retry_at: Option<Time>,
     /// How many retries of the request for the duty's data have been scheduled, which determines the backoff. Reset when the beacon node
     /// announces a new head.
@@ -224,7 +220,6 @@ impl Agreement {
         }
     }
 
-    /// The peer that leads the current round.
     pub(crate) fn leader(&self) -> PeerIndex {
         self.leader_of(self.round)
     }

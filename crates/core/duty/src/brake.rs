@@ -36,7 +36,6 @@ pub struct Brake {
     /// Long-past slashings must not count. So a validator that has exited is included only if this process has also seen that validator
     /// unslashed.
     seen: BTreeSet<ValidatorIndex>,
-    /// Each peer's latest report of slashed validators, and when the report arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
     evidence: EvidenceTally,
 }
@@ -100,14 +99,12 @@ impl Brake {
         self.record != before
     }
 
-    /// Whether this evidence is new, and could still engage the brake.
     pub(crate) fn needs(&self, evidence: &Evidence) -> bool {
         self.record.open_evidence().next().is_none()
             && !self.record.acknowledges(evidence.slot)
             && !self.evidence.seen().contains(evidence)
     }
 
-    /// Returns the evidence to report to peers.
     pub(crate) fn evidence_report(&self) -> EvidenceReport {
         EvidenceReport {
             seen: self.evidence.seen().clone(),

@@ -24,7 +24,6 @@ impl BuilderStance {
     }
 }
 
-/// Tracks whether this node and each of its peers accept builder blocks.
 #[derive(Clone, Debug)]
 pub struct BuilderSetting {
     me: PeerIndex,
@@ -44,7 +43,6 @@ impl BuilderSetting {
         BuilderSetting { me, nodes, stances: [(me, stance)].into() }
     }
 
-    /// Whether this node accepts builder blocks.
     pub fn is_on(&self) -> bool {
         self.stances[&self.me].is_on()
     }

@@ -35,7 +35,6 @@ pub const GRACE_MS: i64 = 100;
 /// The first consensus round ends 1.5 s into the slot, so this leaves 300 ms to propose the block to the cluster.
 pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
-/// The polling interval for payload attestation data.
 const PAYLOAD_POLL_MS: i64 = 250;
 
 /// How long to keep polling for payload attestation data after it is due, in case the beacon node's clock is behind this node's.

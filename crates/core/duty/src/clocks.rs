@@ -122,7 +122,6 @@ pub(crate) struct Clocks {
     ///
     /// The count restarts when the mismatch changes category (`Gap`), for example from less than a slot to a slot or more.
     apart: u32,
-    /// The slot of the beacon node's head.
     head: Option<Slot>,
     /// When the node's clock was first confirmed, or `None` until then. Two things must hold for that. Enough peers agree with the clock
     /// that at least one of them is honest. And by this clock, the chain head is neither in the future nor more than an epoch old.
@@ -149,7 +148,6 @@ pub(crate) fn tolerance_ns(window: &Window) -> i64 {
 }
 
 impl Clocks {
-    /// Records a measurement of a peer's clock.
     pub(crate) fn set_sample(&mut self, peer: PeerIndex, sample: ClockSample) {
         let distance_ns = sample.ahead_ns.unsigned_abs().saturating_add(sample.doubt_ns.unsigned_abs());
         let is_for_wall_time = if self.apart > 0 {

@@ -11,10 +11,8 @@ use qbft::PeerIndex;
 use crate::ConsensusRules;
 use crate::beacon_nodes::BeaconRules;
 
-/// The configuration that an engine is created with.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The chain's parameters.
     pub spec: Spec,
     /// This node's operator index.
     pub me: PeerIndex,
@@ -26,7 +24,6 @@ pub struct Config {
     pub rules: ConsensusRules,
     /// The role of each of this node's beacon nodes, and how many of them must agree on the source and target checkpoints.
     pub beacon_nodes: BeaconRules,
-    /// The cluster's validators.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// Whether the cluster accepts builder blocks, and therefore registers with builders.
     pub takes_builders: bool,
@@ -51,7 +48,6 @@ impl Config {
         fork >= Fork::Gloas && !self.builders.builders.is_empty()
     }
 
-    /// Whether this node accepts builder blocks in this fork.
     pub(crate) fn takes_builders_in(&self, fork: Fork) -> bool {
         self.takes_builders || self.lists_builders(fork)
     }
@@ -60,7 +56,6 @@ impl Config {
 /// A validator's current and previous fee recipients, which proposed blocks are checked against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatorConfig {
-    /// The address that receives the validator's fees.
     pub fee_recipient: Address,
     /// Previous fee recipients, each with the last epoch in which a block may still pay it.
     pub previous_recipients: Vec<(Address, Epoch)>,

@@ -48,12 +48,10 @@ pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
     matches!(kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation)
 }
 
-/// The state of a doppelganger check in progress.
 #[derive(Debug)]
 pub struct DoppelgangerCheck {
     /// How many consecutive quiet epochs a validator needs.
     needed_epochs: u64,
-    /// The epoch to assess next.
     next: Epoch,
     /// Set while the liveness request for that epoch is in flight. Says whether the block search has covered the epoch.
     requested: Option<bool>,
@@ -84,7 +82,6 @@ impl Unchecked {
     }
 }
 
-/// The wait of a restored node.
 #[derive(Debug)]
 struct RestoreWait {
     /// The first full epoch of the wait. Earlier attestations may be the cluster's own, from before it lost its disks.
@@ -141,7 +138,6 @@ pub struct Liveness {
     pub inactive: BTreeSet<GroupKey>,
 }
 
-/// Why the doppelganger check has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DoppelgangerEnd {
     /// The validators have not attested for the required number of consecutive epochs.
@@ -175,7 +171,6 @@ impl DoppelgangerCheck {
         })
     }
 
-    /// Adds the wait of a restored node, which holds back all validators.
     pub fn wait_after_restore(&mut self) {
         self.restore = Some(RestoreWait {
             since: self.next,

@@ -42,7 +42,6 @@ impl Duties {
         Some(state)
     }
 
-    /// Returns the duty's state, creating it if necessary.
     pub(crate) fn state(&mut self, duty: Duty) -> &mut DutyState {
         self.waiting.insert(duty);
         self.quiet_until = None;
@@ -101,7 +100,6 @@ impl Duties {
         self.get_mut(&duty).map(|state| std::mem::take(&mut state.requests)).unwrap_or_default()
     }
 
-    /// The duties that the validator client waits for.
     pub(crate) fn awaited(&self) -> Vec<Duty> {
         self.waiting(|state| !state.requests.is_empty())
     }

@@ -4,30 +4,22 @@ use std::fmt;
 
 use eth::Slot;
 
-/// The kinds of duties, with their numbers on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DutyKind {
-    /// Propose a block.
     Proposer = 1,
-    /// Attest to the head of the chain.
     Attester = 2,
     /// Not a validator duty. Labels the BLS signatures that nodes exchange during a key ceremony.
     Signature = 3,
-    /// Leave the validator set.
     Exit = 4,
-    /// Register with block builders.
     BuilderRegistration = 6,
-    /// Reveal randomness for a block.
     Randao = 7,
     /// Sign the selection proof that determines attestation aggregators.
     PrepareAggregator = 8,
-    /// Aggregate attestations.
     Aggregator = 9,
     /// Sign the head block as a sync committee member.
     SyncMessage = 10,
     /// Sign the selection proof that determines sync committee aggregators.
     PrepareSyncContribution = 11,
-    /// Combine sync committee messages into a sync contribution.
     SyncContribution = 12,
     /// Agree on the versions and protocols that the peers have in common.
     InfoSync = 13,
@@ -137,14 +129,11 @@ impl fmt::Display for DutyKind {
 /// Identifies a duty by slot and kind. One duty covers all of the cluster's validators that have this work in this slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Duty {
-    /// The duty's slot.
     pub slot: Slot,
-    /// The kind of work.
     pub kind: DutyKind,
 }
 
 impl Duty {
-    /// Creates a duty from its slot and kind.
     pub const fn new(slot: Slot, kind: DutyKind) -> Duty {
         Duty { slot, kind }
     }

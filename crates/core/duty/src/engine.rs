@@ -79,7 +79,6 @@ const JOB_TIMEOUT_SLOTS: u64 = 2;
 /// A duty that this node expects, and has reported neither as done nor as missed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenDuty {
-    /// The duty's slot and kind.
     pub duty: Duty,
     /// The validators that have not completed the duty yet.
     pub keys: BTreeSet<GroupKey>,
@@ -131,7 +130,6 @@ pub struct Engine {
     /// When this process started. The node does not vote in consensus instances that may have started earlier, because it could contradict
     /// votes that its previous process sent.
     began: Time,
-    /// When this node first connected to a peer.
     first_connected: Option<Time>,
     /// When the graceful shutdown began, or `None` if none was requested. During the shutdown, the node tells its peers not to wait for it
     /// as consensus leader, and stays up briefly to finish any block proposal.
@@ -152,7 +150,6 @@ pub struct Engine {
     /// For each peer, the latest slot for which one of its partial signatures was verified as a [`Job::Share`].
     sampled: BTreeMap<PeerIndex, Slot>,
     own_messages: OwnMessages,
-    /// The evidence whose signatures are being verified.
     verifying: BTreeSet<Evidence>,
     brake: Brake,
     /// True while a resharing seems to have replaced this node's key shares. The node then signs no attestations or blocks.
@@ -417,12 +414,10 @@ impl Engine {
         self.config.threshold
     }
 
-    /// Whether `peer` is connected, or is this node.
     pub fn is_connected(&self, peer: PeerIndex) -> bool {
         peer == self.config.me || self.connected.contains(&peer)
     }
 
-    /// Returns the slot that contains `now`.
     pub fn slot_at(&self, now: Time) -> Slot {
         self.window.slot_at(now)
     }
@@ -463,7 +458,6 @@ impl Engine {
         self.refuse_held_requests(duty, reason, out);
     }
 
-    /// Rejects all validator client requests held for the duty.
     fn refuse_held_requests(&mut self, duty: Duty, why: Reason, out: &mut Vec<Output>) {
         for (request, _) in self.duties.release(duty) {
             refuse(request, why, out);
@@ -587,7 +581,6 @@ impl Engine {
     }
 }
 
-/// Responds to a validator client request with a rejection.
 fn refuse(request: RequestId, reason: Reason, out: &mut Vec<Output>) {
     out.push(Output::Respond { request, response: ClientResponse::Refused(reason) });
 }

@@ -20,17 +20,12 @@ use crate::{
 /// An event to log or count. Events are purely informational: a caller that drops them all still performs its duties correctly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineEvent {
-    /// The duty's consensus instance started.
     Started(Duty),
-    /// A round timed out.
     RoundTimeout {
         /// The duty whose consensus round timed out.
         duty: Duty,
-        /// The round that ended.
         round: Round,
-        /// The round's leader.
         leader: PeerIndex,
-        /// What the round was still waiting for.
         missing: qbft::Missing,
     },
     /// This node asked its peers to end a consensus round before the QBFT timer expires. The round ends early only if a quorum of nodes
@@ -40,9 +35,7 @@ pub enum EngineEvent {
         duty: Duty,
         /// The consensus round that this node asked its peers to end early.
         round: Round,
-        /// The round's leader.
         leader: PeerIndex,
-        /// Why this node wants to skip the round.
         cause: SkipCause,
     },
     /// Lists the nodes that keep the cluster from using a protocol feature. Peers that speak only Charon's protocol rule out Phalanx's
@@ -53,11 +46,8 @@ pub enum EngineEvent {
     /// A snapshot of the health of the cluster's beacon nodes, taken once per slot. If it shows changes, `BeaconNode`, `Split` or
     /// `Exposure` events follow.
     BeaconNodes(Arc<Overview>),
-    /// The condition of one of this node's beacon nodes has changed.
     BeaconNode {
-        /// The local beacon node whose condition has changed.
         source: BeaconNodeId,
-        /// The beacon node's new condition.
         condition: Condition,
     },
     /// The cluster's beacon nodes disagree on the checkpoints. Each `Side` is a group that reports the same ones. Also emitted when a node
@@ -66,15 +56,12 @@ pub enum EngineEvent {
     /// The cluster's client diversity risk has changed. Holds the new assessment of which consensus or execution clients could, through a
     /// bug, stop the cluster or make it attest to an invalid fork.
     Exposure(Exposure),
-    /// The cluster reached consensus on the duty's value.
     Decided {
         /// The slot and kind of the duty on whose data the cluster agreed.
         duty: Duty,
         /// The value's hash, which is the same at all nodes.
         value: Hash,
-        /// The round of the decision.
         round: Round,
-        /// The deciding round's leader.
         leader: PeerIndex,
         /// Nanoseconds from this node's start of consensus on the duty to the decision. `None` if this node never started it.
         duration_ns: Option<i64>,
@@ -82,7 +69,6 @@ pub enum EngineEvent {
     /// Reports which node, as consensus leader, first proposed the block that the cluster agreed on. This may not be the leader of the
     /// final round, because QBFT can force a leader to re-propose an earlier round's block.
     BlockChosen {
-        /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
         /// The node that, as consensus leader, first proposed the agreed block to the cluster.
         leader: PeerIndex,
@@ -90,7 +76,6 @@ pub enum EngineEvent {
     /// The cluster agreed on a block. Names the node that proposed it as consensus leader. Not emitted if this node missed that leader's
     /// proposal message.
     BlockLed {
-        /// The proposer duty for which the cluster agreed on the block.
         duty: Duty,
         /// Which node put the block forward as QBFT leader, and which node's turn it was to lead. The two differ if the turn passed to
         /// another node.
@@ -117,9 +102,7 @@ pub enum EngineEvent {
     /// This node rejected a value proposed in consensus, such as a block or attestation data, because it failed validation. The value may
     /// be this node's own.
     ValueRefused {
-        /// The duty for which the rejected value was proposed.
         duty: Duty,
-        /// The round of the proposal.
         round: Round,
         /// The consensus leader that proposed the rejected data, or this node if the data came from its own beacon node.
         leader: PeerIndex,
@@ -133,7 +116,6 @@ pub enum EngineEvent {
     BlockOptimistic {
         /// The duty whose proposed data builds on or attests to the optimistic block.
         duty: Duty,
-        /// The optimistic block's root.
         block: Root,
     },
     /// The local beacon node returned data that attests to or builds on an optimistic block, one that the execution client has not
@@ -141,33 +123,25 @@ pub enum EngineEvent {
     OwnValueOptimistic {
         /// The duty for which the beacon node returned data based on an optimistic (unverified) block.
         duty: Duty,
-        /// The unverified block's root.
         block: Root,
     },
     /// This node may not sign the block or attestation data that the cluster agreed on, for one validator or for all. The slashing DB
     /// refused or failed, or a doppelganger check is running.
     SigningRefused {
-        /// The attester or proposer duty for which signing was refused.
         duty: Duty,
         /// The affected validator, or `None` if all are affected.
         key: Option<GroupKey>,
-        /// Why signing was refused.
         rejection: Rejection,
     },
     /// A peer did something that an honest peer never would.
     Fault {
-        /// The misbehaving peer.
         peer: PeerIndex,
-        /// The duty during which the peer misbehaved.
         duty: Duty,
-        /// Which protocol rule the peer broke.
         why: DutyFault,
     },
     /// This node has added new partial signatures from one node, itself or a peer, to those that it holds in memory for combining.
     PartialsStored {
-        /// The duty that the stored partial signatures are for.
         duty: Duty,
-        /// The index of the key share that signed.
         share: ShareIndex,
         /// How many new partial signatures from this key share were stored.
         count: usize,
@@ -190,16 +164,13 @@ pub enum EngineEvent {
     },
     /// This node has learned that the validator `key` is assigned to `duty`, and starts tracking the outcome.
     Expected {
-        /// The duty that the validator `key` is expected to perform.
         duty: Duty,
-        /// The validator.
         key: GroupKey,
     },
     /// Reports the outcome of a duty for one validator: whether it was performed or missed, and which nodes signed.
     Over(DutyReport),
     /// A duty's deadline has passed. The `Tally` summarises how many validators performed the duty, and why the others missed it.
     Closed(Tally),
-    /// The given key share signed a voluntary exit for the validator, as part of the given duty.
     ExitSigned(GroupKey, ShareIndex, Duty),
     /// The duty's deadline has passed, and the cluster has not reached consensus on its data, such as the block to sign.
     Undecided(Duty),
@@ -215,7 +186,6 @@ pub enum EngineEvent {
     /// The doppelganger check saw validators attest, so another client appears to be signing with their full, unsplit keys. The node keeps
     /// running without signing, and restarts its count of epochs without attestations.
     DoppelgangerFound {
-        /// The epoch of the attestations.
         epoch: Epoch,
         /// The cluster's validators that the doppelganger check saw attest in `epoch`.
         validators: BTreeSet<GroupKey>,
@@ -234,11 +204,11 @@ pub enum EngineEvent {
     GapWait(Option<GapWait>),
     /// This node has verified evidence of a second signer. It engages the brake only if enough peers report it too.
     EvidenceFound(Evidence),
-    /// The slashing protection database (the ledger) has passed the check that it is not an outdated copy. Signing starts once the database
-    /// has stored the highest epochs and slots that peers have seen this node sign.
+    /// The ledger has passed the check that it is not an outdated copy. Signing starts once the database has stored the highest epochs and
+    /// slots that peers have seen this node sign.
     LedgerTrusted(TrustReason),
-    /// The slashing protection database (the ledger) is out of date: peers have seen signatures from this node that it does not contain.
-    /// Its lower bounds for signing were raised to cover those signatures.
+    /// The ledger is out of date: peers have seen signatures from this node that it does not contain. Its lower bounds for signing were
+    /// raised to cover those signatures.
     LedgerBehind {
         /// The number of validators with signatures missing from the slashing DB.
         validators: usize,
@@ -284,7 +254,6 @@ pub enum EngineEvent {
 /// sync committee duties and payload attestations for every validator in the cluster. Exits still work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeCauses {
-    /// The slashed validators.
     pub slashed: Vec<eth::ValidatorIndex>,
     /// The evidence of a second signer, oldest first.
     pub evidence: Vec<Evidence>,
@@ -297,7 +266,6 @@ impl BrakeCauses {
     }
 }
 
-/// Why a node requests to skip a consensus round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SkipCause {
     /// The leader is disconnected, silent, or has nothing to propose.
@@ -329,7 +297,6 @@ impl SkipCause {
 /// The ways in which a peer can misbehave during a duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DutyFault {
-    /// The peer violated the consensus protocol.
     Consensus(qbft::FaultKind),
     /// The peer introduced too many values, such as blocks, into one consensus instance. A peer introduces a value by signing the first
     /// vote for it that this node sees.
@@ -341,7 +308,6 @@ pub enum DutyFault {
     /// [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) bytes across all undecided duties. Data counts against the quota of the first peer
     /// that signed a vote for it.
     TooLargeValues,
-    /// The peer signed for a validator outside the cluster.
     ForeignValidator,
     /// The peer sent a partial signature with another peer's share index.
     ForeignShare,
@@ -354,7 +320,6 @@ pub enum DutyFault {
     /// The peer signed voluntary exits for one validator with more than `MAX_EXITS` different epochs. Exits never expire, so this node
     /// limits how many it stores.
     TooManyExits,
-    /// The peer's partial signature is invalid.
     WrongPartial,
     /// The peer keeps requesting the same proposed duty data, such as a block, although this node has already sent it.
     TooManyValueRequests,
@@ -389,7 +354,6 @@ impl fmt::Display for DutyFault {
 pub struct DutyReport {
     /// The slot and kind of the duty that the validator performed or missed.
     pub duty: Duty,
-    /// The public key of the validator that performed or missed the duty.
     pub key: GroupKey,
     /// Why the duty was missed. `None` if it was done.
     pub missed: Option<Reason>,
@@ -423,7 +387,6 @@ pub struct Tally {
     /// How many validators had the duty. For sync contributions and their selection proofs, a validator counts once for each of its
     /// subcommittees.
     pub expected: usize,
-    /// How many of the expected validators completed the duty.
     pub done: usize,
     /// The reasons why validators missed the duty, each listed once. Empty if none missed it.
     pub missed: BTreeSet<Reason>,

@@ -17,21 +17,16 @@ const GRACE_EPOCHS: u64 = 2;
 /// For how many epochs duties wait for a block search that gives no result.
 const SEARCH_TIMEOUT_EPOCHS: u64 = 2;
 
-/// Why the gap check keeps a node from signing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GapWait {
     /// The validators have attested without this node.
     Attested {
-        /// The epoch of the latest attestation found.
         epoch: Epoch,
         /// The epoch from which the node will sign, unless it finds another attestation.
         until: Epoch,
     },
     /// No beacon node has served the recent blocks.
-    Unsearched {
-        /// The epoch from which the node will sign anyway.
-        until: Epoch,
-    },
+    Unsearched { until: Epoch },
 }
 
 impl GapWait {

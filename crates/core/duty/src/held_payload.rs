@@ -26,7 +26,6 @@ pub(crate) struct WholeBlocks {
     /// Whether this node has asked its peers for the full version of the agreed block. It does so when the block does not appear on chain
     /// in time, in order to publish it.
     pub(crate) is_requested: bool,
-    /// The peers that have requested a copy of this node's block.
     pub(crate) requesters: BTreeSet<PeerIndex>,
 }
 

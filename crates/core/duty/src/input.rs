@@ -53,21 +53,15 @@ pub enum Input {
     SharesConfirmed(bool),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
-    /// The duties of an epoch, as the beacon node reports them.
     Resolved(EpochDuties),
-    /// The request for the duties of the epoch has failed.
     ResolveFailed(Epoch),
-    /// A beacon node has announced a new head.
     Head {
-        /// The beacon node that sent the head event.
         source: BeaconNodeId,
-        /// The new head block that the beacon node announced in its head event.
         head: Head,
     },
     /// The result of polling a beacon node's sync status. The caller polls each beacon node every slot. Spare beacon nodes, which stay idle
     /// while the others are healthy, are polled only while [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares) is set.
     SyncStatus {
-        /// The beacon node whose sync status was polled.
         source: BeaconNodeId,
         /// The sync status, or `None` if the request failed.
         status: Option<SyncStatus>,
@@ -92,7 +86,6 @@ pub enum Input {
     },
     /// The response to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
-        /// The duty for which the beacon node returned the data in `value`.
         duty: Duty,
         /// The data that the beacon node returned for the duty, such as a block or attestation data.
         value: Value,
@@ -120,21 +113,16 @@ pub enum Input {
     /// The response to [`crate::Output::CheckBlock`]. The checked block is the parent of a proposed block, or the head that a proposed
     /// attestation votes for.
     BlockChecked {
-        /// The duty for which the block was checked.
         duty: Duty,
-        /// The block's root.
         block: Root,
         /// The beacon node that returned the header of `block`. `None` if none did.
         source: Option<BeaconNodeId>,
-        /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
         /// Where `block` lies relative to the beacon node's chain, such as how many blocks have followed it. Meaningful only if `status` is
         /// `Known`.
         position: BlockPosition,
     },
-    /// The response to [`crate::Output::CheckLiveness`].
     Liveness {
-        /// The epoch in which the validators' liveness was checked.
         epoch: Epoch,
         /// `None` if the epoch must not count as quiet, for example because no beacon node is synced.
         liveness: Option<Liveness>,
@@ -143,7 +131,6 @@ pub enum Input {
     BlocksSearched(Option<SearchResult>),
     /// The caller has come across a message on chain, while checking the inclusion of the cluster's own.
     Sighted(Sighting),
-    /// The response to [`crate::Output::VerifySighting`].
     SightingVerified {
         /// Copied from the request.
         evidence: Evidence,
@@ -152,7 +139,6 @@ pub enum Input {
     },
     /// The response to `Output::Publish`: the beacon node has accepted or refused the signed messages, such as attestations or a block.
     Published {
-        /// The duty that was published.
         duty: Duty,
         /// The validators whose signed messages were submitted, each with its subcommittee if it has one.
         assignments: Vec<Assignment>,
@@ -168,7 +154,6 @@ pub enum Input {
         /// The signed QBFT message, with its duty and any attached data, such as a proposed block.
         message: ConsensusMessage,
     },
-    /// Unverified partial signatures from a peer.
     Partials {
         /// The peer they came from, authenticated by the connection.
         from: PeerIndex,
@@ -176,21 +161,19 @@ pub enum Input {
         set: PartialSet,
     },
     /// A message from a peer that is neither a consensus vote nor a partial signature. Only Phalanx nodes send these. They belong to the
-    /// fast protocol, Phalanx's extension of the protocol of Charon, Obol's distributed validator client.
+    /// fast protocol, Phalanx's extension of the protocol of Charon.
     Message {
         /// The peer that sent it, authenticated by the connection.
         from: PeerIndex,
         /// The decoded message, such as the peer's periodic status or a request for a proposed block.
         message: PeerMessage,
     },
-    /// The peer has connected.
     Connected(PeerIndex),
     /// The last connection to the peer is gone.
     Disconnected(PeerIndex),
     /// A peer has reported which formats it supports. The engine needs only one fact from that report: whether a consensus value may hold
     /// several sync contributions for one validator. Older Charon versions cannot decode such a value.
     PeerInfo {
-        /// The peer that reported its supported formats.
         peer: PeerIndex,
         /// Whether the peer can decode sync contribution data, as proposed in consensus, that lists several contributions for one
         /// validator. A validator needs one for each subcommittee that it aggregates (docs/protocol/wire.md 4.7).
@@ -212,7 +195,6 @@ pub enum Input {
     /// A peer's clock is measured when the peer connects, and regularly after that. [`crate::Output::MeasureClocks`] triggers an extra
     /// measurement.
     PeerClock {
-        /// The peer whose clock was measured.
         peer: PeerIndex,
         /// How far the peer's clock is ahead of this node's, and the uncertainty of that measurement.
         sample: ClockSample,
@@ -227,16 +209,12 @@ pub enum Input {
 
     /// The validator client requests something to sign.
     Query {
-        /// Identifies the request in the response.
         request: RequestId,
-        /// What the client requests.
         query: ClientQuery,
     },
-    /// The validator client submits partial signatures.
     Submit {
         /// An ID for this submission. The duty engine copies it into `Output::Respond`, so that the caller can match the two.
         request: RequestId,
-        /// What the client submits.
         submission: Submission,
     },
 
@@ -316,7 +294,6 @@ pub enum Input {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BeaconNodeId(pub u8);
 
-/// Metadata that a beacon node returned along with a fetched value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FetchInfo {
     /// The beacon node that returned the duty's data. If the data took several requests, this is the beacon node that responded first.
@@ -341,9 +318,7 @@ pub struct FetchInfo {
 /// (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeadPayload {
-    /// The head block.
     pub block: Root,
-    /// The payload's hash.
     pub hash: eth::Hash32,
     /// Whether any of this node's beacon nodes has announced, in a head event, that it has the execution payload of `block`. `None` if no
     /// head event for `block` included the payload's status.
@@ -359,10 +334,8 @@ pub struct RequestId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId(pub u64);
 
-/// The duties of the cluster's validators in one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochDuties {
-    /// The epoch.
     pub epoch: Epoch,
     /// The root of the block that determines the attester duties. If it changes, so do the duties.
     pub attester_dependent_root: Root,
@@ -370,53 +343,39 @@ pub struct EpochDuties {
     pub attesters: Vec<AttesterDuty>,
     /// The root of the block that determines the proposers. If it changes, so do the proposers.
     pub proposer_dependent_root: Root,
-    /// The proposer duties of the cluster's validators.
     pub proposers: Vec<ProposerSlot>,
     /// The cluster's sync committee members, including those that have left the validator set since they were selected.
     pub sync_members: Vec<SyncMember>,
     /// The cluster's validators that are in a payload timeliness committee (Gloas).
     pub payload_committee: Vec<PayloadMember>,
-    /// The cluster's validators on the chain.
     pub validators: BTreeMap<ValidatorIndex, GroupKey>,
     /// The duty kinds that the beacon node did not report this time: any of attester, proposer, sync message and payload attestation. The
     /// engine keeps its previous duties of these kinds.
     pub unknown: BTreeSet<DutyKind>,
 }
 
-/// One of the cluster's validators that is a sync committee member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncMember {
-    /// The validator's public key.
     pub key: GroupKey,
-    /// The validator's index.
     pub validator: ValidatorIndex,
-    /// The sync subcommittees that the validator belongs to.
     pub subcommittees: BTreeSet<SubcommitteeIndex>,
 }
 
-/// A validator of the cluster that is a member of a slot's payload timeliness committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadMember {
-    /// The slot in which the validator serves on the payload timeliness committee.
     pub slot: Slot,
     /// The public key of the validator that serves on the payload timeliness committee.
     pub key: GroupKey,
-    /// The validator's index.
     pub validator: ValidatorIndex,
 }
 
-/// A slot in which one of the cluster's validators proposes a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProposerSlot {
-    /// The slot of the proposal.
     pub slot: Slot,
-    /// The public key of the validator that proposes the block.
     pub key: GroupKey,
-    /// The validator's index.
     pub validator: ValidatorIndex,
 }
 
-/// Whether the local beacon node knows a block and has verified it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockStatus {
     /// The beacon node does not know the block, or the request failed. Also used if the block's slot is later than the duty's slot, because
@@ -424,7 +383,6 @@ pub enum BlockStatus {
     Unknown,
     /// The beacon node knows the block, but its execution client has not verified the payload yet. This is not enough to sign.
     Optimistic,
-    /// The beacon node knows the block and has verified it.
     Known {
         /// Whether the block that was looked up is from the same slot as the duty that refers to it. For example, this is false if an
         /// attestation for slot 10 has the block of slot 9 as its head.
@@ -458,12 +416,9 @@ impl BlockPosition {
     pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
-/// A head event of the beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// The head block's slot.
     pub slot: Slot,
-    /// The head block.
     pub root: Root,
     /// The root of the block that determines the attester duties of the head's epoch.
     pub previous_dependent_root: Root,
@@ -479,6 +434,5 @@ pub struct Head {
 pub struct Combination {
     /// The group signature, verified against the group key. `None` if there were too few valid partial signatures.
     pub signature: Option<SignatureBytes>,
-    /// The shares whose partial signature was invalid.
     pub culprits: Vec<ShareIndex>,
 }

@@ -174,7 +174,6 @@ struct Other;
 
 impl Steps for Other {}
 
-/// Returns the `Steps` implementation for a duty kind.
 pub(crate) fn steps(kind: DutyKind) -> &'static dyn Steps {
     match kind {
         DutyKind::Proposer => &proposer::Proposer,
@@ -211,7 +210,6 @@ impl<'a> View<'a> {
         self.window.spec()
     }
 
-    /// The slot's fork.
     pub(crate) fn fork(self, slot: Slot) -> Fork {
         self.spec().fork_at(self.spec().epoch_of(slot))
     }
@@ -231,17 +229,14 @@ impl<'a> View<'a> {
         self.schedule.payload_committee(self.window, slot)
     }
 
-    /// The members of the sync committee that are to sign in the slot.
     pub(crate) fn sync_members(self, slot: Slot) -> &'a BTreeMap<GroupKey, SyncMember> {
         self.schedule.sync_members(self.window, slot)
     }
 
-    /// Whether this node has learned from the beacon node which of the cluster's validators have a duty of this `kind` in `slot`.
     pub(crate) fn knows(self, slot: Slot, kind: DutyKind) -> bool {
         self.schedule.knows(self.window, Duty::new(slot, kind))
     }
 
-    /// Returns the public key of the cluster's validator with this index.
     pub(crate) fn key_of(self, validator: eth::ValidatorIndex) -> Result<GroupKey, Reason> {
         if !self.schedule.knows_validators() {
             return Err(Reason::DutiesUnknown);

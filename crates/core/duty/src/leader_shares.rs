@@ -13,9 +13,7 @@ const LEAST_EXCESS: usize = 2;
 /// counts differ when a leader's round fails and another node's block is used instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
-    /// The node whose record as consensus leader this struct describes.
     pub leader: PeerIndex,
-    /// For how many of the recent blocks the node was the consensus leader.
     pub led: usize,
     /// For how many of the recent blocks this node should have been the consensus leader. For each block, that is the first node in the
     /// leader rotation that was online and had not reported a problem, such as a failed beacon node.

@@ -12,11 +12,9 @@ use crate::{Assignment, Content, Duty, DutyKind, Reason};
 pub(crate) struct Progress {
     /// The local validator client has submitted its partial signature for this duty.
     pub(crate) own_partial: bool,
-    /// The group signature is complete.
     pub(crate) complete: bool,
     /// No block could be requested, because the nodes' partial RANDAO reveals have not been combined into the validator's reveal.
     pub(crate) randao_incomplete: bool,
-    /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
     /// Whether a missed duty may be blamed on wrong duty assignments (`Reason::DutiesUnknown`), because they came from a beacon node that
     /// was missing blocks.
@@ -34,14 +32,12 @@ pub(crate) struct Progress {
     /// Set if this duty is still waiting for the output of an earlier duty. The reason says what is missing, such as the selection proofs,
     /// the attestation data that the cluster agreed on, or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
-    /// What delayed the duty.
     pub(crate) delays: Delays,
 }
 
 /// What delayed a duty. A missed duty is blamed on the step that was slow, not on the later step that ran out of time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delays {
-    /// The local beacon node built the block too late.
     pub(crate) block_late: bool,
     /// The cluster reached consensus so close to the duty's deadline that too little time was left to sign.
     pub(crate) decided_late: bool,

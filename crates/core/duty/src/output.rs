@@ -32,7 +32,6 @@ pub enum Output {
     Fetch {
         /// The duty whose data, such as a block or attestation data, is to be fetched.
         duty: Duty,
-        /// The parameters of the request.
         what: Fetch,
         /// The latest known head, if any. This is the head that beacon node `source` announced or, without a `source`, this node's chosen
         /// head.
@@ -52,7 +51,6 @@ pub enum Output {
     ///
     /// If several beacon nodes are configured, use [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] instead of the usual request timeout.
     PollCheckpoints {
-        /// The beacon node to request the attestation data from.
         source: BeaconNodeId,
         /// The slot to request attestation data for. That data shows the beacon node's source and target checkpoints.
         slot: Slot,
@@ -62,9 +60,7 @@ pub enum Output {
     /// Of the head blocks that its beacon nodes have announced, this node has chosen this one as the current head. Forward the head event
     /// to the validator clients. They must not get head events that the node has not chosen.
     FollowHead {
-        /// The beacon node that announced the head.
         source: BeaconNodeId,
-        /// The head event to forward to the validator clients.
         head: Head,
     },
     /// Ask a synced beacon node which of the cluster's validators were active and live in the epoch; respond with `Liveness`.
@@ -73,11 +69,8 @@ pub enum Output {
     SearchBlocks(BlockSearch),
     /// Fetch the sighted message again, and verify that `key` has signed it; respond with `SightingVerified`.
     VerifySighting {
-        /// The message.
         sighting: Sighting,
-        /// The validator's public key from the cluster lock.
         key: GroupKey,
-        /// What a valid signature would prove.
         evidence: Evidence,
     },
     /// Submit the pre-signed builder registrations from the cluster lock to the beacon nodes. Emitted once per epoch, with the current
@@ -96,7 +89,6 @@ pub enum Output {
     },
     /// Submit signed objects to the beacon node, until it accepts them or the duty expires; respond with `Published`.
     Publish {
-        /// The duty that produced the signed objects.
         duty: Duty,
         /// The validator (and subcommittee, if any) of each item in `what`, in the same order.
         assignments: Vec<Assignment>,
@@ -107,9 +99,7 @@ pub enum Output {
     /// Sign a consensus message and send it. If it goes to all peers, also pass the signed message back to the engine immediately as
     /// `Input::Consensus`. That is how the engine counts this node's own vote.
     Send {
-        /// Whether to send the consensus message to all peers or to one.
         to: To,
-        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The message, not yet signed.
         draft: Draft,
@@ -126,14 +116,10 @@ pub enum Output {
     },
     /// Send a message over the Phalanx-only fast protocol. Peers in `to` that do not speak that protocol are skipped.
     SendMessage {
-        /// Whether to send the message to all peers or to one.
         to: To,
-        /// The message.
         message: PeerMessage,
     },
-    /// Send this node's partial signatures.
     SendPartials {
-        /// Whether to send the partial signatures to all peers or to one.
         to: To,
         /// The signatures made with this node's key shares for one duty.
         set: PartialSet,
@@ -167,7 +153,6 @@ pub enum Output {
     /// `Input::WatermarkReply`, or pass `Input::WatermarksUnsupported` if the peer does not support the query. If the request fails, pass
     /// nothing: the duty engine repeats the query regularly.
     WatermarkQuery {
-        /// The peer to ask what it has seen this node sign.
         to: PeerIndex,
         /// The query to send. It identifies this process, so that the peer can detect two running copies of this node. It also asks for the
         /// highest epochs and slot that the peer has seen this node sign, unless the peer has already reported them.
@@ -176,7 +161,6 @@ pub enum Output {
     /// Reply to a peer's `Input::WatermarkQuery` with the highest attestation epochs and block slot that this node has seen that peer sign.
     /// The peer uses them to detect that its slashing protection database is outdated.
     WatermarkReply {
-        /// The ID of the query being replied to.
         query: WatermarkQueryId,
         /// The reply to send. It has the highest source epoch, target epoch and block slot that this node has seen the peer sign. It also
         /// says whether this node sees a second process running with the peer's identity.
@@ -195,7 +179,6 @@ pub enum Output {
     StoreSelections {
         /// The peer that sent the partial selection proofs in `set`.
         from: PeerIndex,
-        /// The peer's partial selection proofs for the cluster's validators.
         set: PartialSet,
     },
     /// Persist the state of the brake. Retry until the write succeeds.
@@ -232,7 +215,6 @@ pub enum Output {
     /// Ask the slashing DB to check and record the block or attestations in `request`, so that they may be signed. Pass the result to the
     /// engine as `Input::Permitted`, even if the DB refuses or fails.
     Permit {
-        /// The attester or proposer duty that `request` belongs to.
         duty: Duty,
         /// The block or attestations that the slashing DB must check and record before this node may sign them.
         request: Request,
@@ -240,9 +222,7 @@ pub enum Output {
     /// Verify the BLS signatures in `items`, which may be partial or complete. Pass the results back to the duty engine as
     /// `Input::Verified`.
     Verify {
-        /// Identifies the job in the response.
         job: JobId,
-        /// The signatures to verify.
         items: Vec<Verify>,
     },
     /// Combine partial signatures and verify the results; respond with `Combined`.
@@ -253,7 +233,6 @@ pub enum Output {
         items: Vec<Combine>,
     },
 
-    /// Something to count or to log.
     Event(EngineEvent),
 }
 
@@ -264,18 +243,15 @@ pub enum Marker {
     /// The marker file that exists during a doppelganger check. It makes the node run the check again if it restarts before the check has
     /// ended.
     Doppelganger,
-    /// The marker file for a node that has replaced Charon, Obol's distributed validator client. Its new slashing protection database may
-    /// lack Charon's last signatures, so it must be checked against the signatures that peers have seen. While the file exists,
-    /// `--trust-ledger` cannot skip that check. The file is deleted once the check has passed.
+    /// The marker file for a node that has replaced Charon. Its new slashing protection database may lack Charon's last signatures, so it
+    /// must be checked against the signatures that peers have seen. While the file exists, `--trust-ledger` cannot skip that check. The
+    /// file is deleted once the check has passed.
     AfterCharon,
 }
 
-/// The receivers of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum To {
-    /// Every other peer.
     All,
-    /// One peer.
     Peer(PeerIndex),
 }
 
@@ -286,13 +262,10 @@ pub enum Fetch {
     /// Attestation data for the validators with these duties. Each `AttesterDuty::pubkey` is the validator's own public key, not that of a
     /// key share.
     Attestation(Vec<AttesterDuty>),
-    /// Have the beacon node build an unsigned block for one of the cluster's validators.
     Block {
-        /// The proposing validator.
         key: GroupKey,
         /// The proposer's complete RANDAO reveal.
         randao_reveal: SignatureBytes,
-        /// Whether a builder block is acceptable.
         from_builders: bool,
         /// Whether a peer speaks only Charon's protocol. A locally built block is then sent in full, and a large one may miss consensus.
         has_old_peer: bool,
@@ -300,14 +273,10 @@ pub enum Fetch {
         /// keeps the full block to publish it. See [`crate::chain::block_to_propose`].
         blind: bool,
     },
-    /// Aggregates for the attestation data that the cluster decided on.
     Aggregates {
-        /// Root of the decided attestation data.
         data_root: Root,
-        /// The committees, and the validators that aggregate in each.
         committees: BTreeMap<CommitteeIndex, Vec<GroupKey>>,
     },
-    /// Fetch a sync committee contribution for each of these aggregators and subcommittees.
     Contributions(Vec<WantedContribution>),
     /// The payload attestation data for these validators.
     ///
@@ -319,28 +288,21 @@ pub enum Fetch {
 /// Identifies a sync committee contribution (one subcommittee's aggregated messages) to request from the beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedContribution {
-    /// The aggregator.
     pub key: GroupKey,
-    /// The sync subcommittee to aggregate.
     pub subcommittee: SubcommitteeIndex,
-    /// The block root that the aggregated messages sign.
     pub block: Root,
 }
 
 /// Fully signed objects to submit to the beacon node.
 #[derive(Clone, Debug)]
 pub enum Publication {
-    /// Attestations with group signatures.
     Attestations(Vec<SingleAttestation>),
-    /// A block with its group signature.
     Block(Box<SignedProposal>),
     /// Aggregate attestations, each with its aggregator's signature, combined from the nodes' partial signatures.
     Aggregates(Vec<SignedAggregateAndProof>),
-    /// Sync committee messages with group signatures.
     SyncMessages(Vec<SyncCommitteeMessage>),
     /// Sync committee contributions, each with its aggregator's complete signature, combined from the nodes' partial signatures.
     Contributions(Vec<SignedContributionAndProof>),
-    /// An exit with its group signature.
     Exit(SignedVoluntaryExit),
     /// The execution payload of a self-built block (Gloas), with the proposer's signature combined from the nodes' partial signatures.
     Payload(Box<SignedOwnPayload>),
@@ -356,7 +318,6 @@ pub enum Publication {
 /// One BLS signature in an `Output::Verify` request, with the signing root and the key to verify it against.
 #[derive(Clone, Copy, Debug)]
 pub struct Verify {
-    /// The public key of the validator for which the signature was made.
     pub key: GroupKey,
     /// For a partial signature, the index of the validator's key share to verify it against. `None` for a complete signature, which is
     /// verified against `key`.
@@ -370,9 +331,7 @@ pub struct Verify {
 /// Several key shares' partial signatures over the same message, to be combined into the validator's signature.
 #[derive(Clone, Debug)]
 pub struct Combine {
-    /// The validator's public key.
     pub key: GroupKey,
-    /// The signing root that all the partial signatures in `partials` sign.
     pub signing_root: Root,
     /// At least a threshold of partial signatures of distinct shares.
     pub partials: Vec<(ShareIndex, SignatureBytes)>,
@@ -393,8 +352,5 @@ pub enum Verification {
     /// In every case.
     Always,
     /// For a selection proof with every node's partial, sorted by share: if they disagree, or if the proof selects an aggregator.
-    IfAggregator {
-        /// The number of validators in the attester's committee.
-        committee_length: u64,
-    },
+    IfAggregator { committee_length: u64 },
 }

@@ -12,16 +12,13 @@ use crate::Duty;
 /// Partial signatures of one node for one duty, at most one per validator.
 #[derive(Clone, Debug)]
 pub struct PartialSet {
-    /// The duty that the partial signatures are for.
     pub duty: Duty,
-    /// The partial signatures, keyed by validator.
     pub partials: BTreeMap<GroupKey, Partial>,
 }
 
 /// A key share's signature of a message. It has not necessarily been verified.
 #[derive(Clone, Debug)]
 pub struct Partial {
-    /// The share that signed.
     pub share: ShareIndex,
     /// The message that `signature` signs, such as attestation data or a block.
     pub signed: Signed,

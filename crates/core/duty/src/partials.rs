@@ -95,21 +95,16 @@ impl Settled {
     }
 }
 
-/// A complete group signature, with the message that it signs.
 #[derive(Clone, Debug)]
 pub(crate) struct Complete {
-    /// The signing root of the message in `signed`.
     pub(crate) root: Root,
     pub(crate) signed: Signed,
     pub(crate) signature: SignatureBytes,
 }
 
-/// The result of adding a partial signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Added {
-    /// The signature is new.
     New,
-    /// The signature was already stored.
     Known,
     /// The signature was rejected, because the same key share has already sent one for this validator and duty. The earlier signature was
     /// different, or was found to be invalid.
@@ -142,7 +137,6 @@ impl PartialSignatures {
         PartialSignatures { assignments: BTreeMap::new(), max_assignments, may_change, settled: None }
     }
 
-    /// Stores a partial signature over the signing root.
     pub(crate) fn add(&mut self, key: GroupKey, root: Root, partial: Partial) -> Added {
         let assignment = partial.signed.assignment(key);
         if self.signs_for_too_many(&assignment, partial.share) {
@@ -370,7 +364,6 @@ impl PartialSignatures {
         self.assignments.is_empty() && self.signatures().next().is_none()
     }
 
-    /// Returns the number of stored partial signatures.
     pub(crate) fn len(&self) -> usize {
         self.assignments.values().map(|gathered| gathered.partials.len()).sum()
     }
@@ -397,7 +390,6 @@ impl PartialSignatures {
         self.assignments.iter().filter_map(alike).collect()
     }
 
-    /// The validators for which this duty holds a partial signature with the share index `share`.
     pub(crate) fn signed_by(&self, share: ShareIndex) -> impl Iterator<Item = GroupKey> {
         let signed = self.assignments.iter().filter(move |(_, gathered)| gathered.of(share).is_some());
         signed.map(|(assignment, _)| assignment.key)
@@ -405,7 +397,6 @@ impl PartialSignatures {
 }
 
 impl Gathered {
-    /// Returns the signing root and the message that the partial signature `stored` is for.
     fn message<'a>(&'a self, stored: &'a Stored) -> (Root, &'a Signed) {
         let own = stored.message.as_deref().map(|(root, signed)| (*root, signed));
         let complete = self.complete.as_deref().map(|complete| (complete.root, &complete.signed));
@@ -498,7 +489,6 @@ fn are_alike((root, signed): (Root, &Signed), (other_root, other): (Root, &Signe
 }
 
 impl PartialSet {
-    /// Creates a set with a single partial signature.
     pub fn single(duty: Duty, key: GroupKey, partial: Partial) -> PartialSet {
         PartialSet { duty, partials: BTreeMap::from([(key, partial)]) }
     }

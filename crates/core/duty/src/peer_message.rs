@@ -31,20 +31,17 @@ pub enum PeerMessage {
     Skip {
         /// The duty whose current consensus round the sender wants to skip.
         duty: Duty,
-        /// The round to skip to.
         round: Round,
     },
     /// Requests proposed duty data, such as a block. The sender has seen the data's hash in consensus votes, but does not have the data
     /// itself.
     ValueRequest {
-        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The hash of the requested duty data, as it appears in consensus votes.
         hash: Hash,
     },
     /// The response to a `ValueRequest`: the consensus value, such as a block, with the requested hash.
     Value {
-        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The duty data, such as a block, that the recipient asked for in a `ValueRequest`.
         value: Value,
@@ -58,21 +55,11 @@ pub enum PeerMessage {
     /// Up to f peers may be faulty, so one request does not prove that publication failed. The building node waits for f + 1 requests, and
     /// then sends one copy, to the last of those requesters. No other peer gets a copy, so the block is lost if that requester fails to
     /// publish too.
-    BlockRequest {
-        /// The block's slot.
-        slot: Slot,
-        /// The root of the requested block.
-        root: Root,
-    },
+    BlockRequest { slot: Slot, root: Root },
     /// The response to a `BlockRequest`: the block with its payload and blobs. This message is used only before Gloas.
     WholeBlock(Arc<Proposal>),
     /// The head that the sender's sync committee members would sign, or have signed.
-    SyncHead {
-        /// The slot of the sync committee messages.
-        slot: Slot,
-        /// The head block for the sender's sync committee messages in `slot`.
-        head: SyncHead,
-    },
+    SyncHead { slot: Slot, head: SyncHead },
 }
 
 impl PeerMessage {
@@ -142,7 +129,6 @@ impl PeerStatus {
 /// the same head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncHead {
-    /// The root of the head block that the sync committee messages sign.
     pub root: Root,
     /// The block's slot, if a beacon node has announced it.
     pub slot: Option<Slot>,
@@ -154,8 +140,7 @@ pub struct SyncHead {
 /// `full_block_nodes` is not empty, leaders propose full blocks instead of blinding them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
-    /// The connected peers that do not support Phalanx's own peer protocol. They speak only the protocol of Charon, Obol's distributed
-    /// validator client.
+    /// The connected peers that do not support Phalanx's own peer protocol. They speak only the protocol of Charon.
     pub old_peers: Vec<PeerIndex>,
     /// The nodes whose validator clients do not sign blinded blocks, and need the block with its execution payload. This node may be among
     /// them.

@@ -49,7 +49,6 @@ struct Peer {
     status_expires_at: Option<Time>,
     /// Whether the peer supported Phalanx's own protocol, rather than only Charon's, before it last disconnected.
     was_fast: bool,
-    /// Whether the peer has ever sent a status.
     has_sent_status: bool,
     /// When the peer first voted or signed without a recent status.
     active_without_status_at: Option<Time>,
@@ -207,8 +206,7 @@ impl Presence {
     }
 
     /// Returns the connected peers that have sent no Phalanx heartbeat (`PeerStatus`) on this connection. They are assumed to speak only
-    /// the protocol of Charon, Obol's distributed validator client, without Phalanx's extensions. A Phalanx peer that has just reconnected
-    /// gets a grace period.
+    /// the protocol of Charon, without Phalanx's extensions. A Phalanx peer that has just reconnected gets a grace period.
     pub(crate) fn old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_old(now))
     }

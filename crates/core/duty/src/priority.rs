@@ -49,7 +49,6 @@ pub struct SignedPriorities {
     /// The signed message: the peer's rankings of the software versions, protocols and block types that it supports. It also names the
     /// peer, and the exchange that the rankings were sent for.
     pub preferences: PeerPriorities,
-    /// The signature over `preferences`, by the node that they describe.
     pub signature: Vec<u8>,
 }
 
@@ -148,7 +147,6 @@ pub enum PriorityError {
     /// One of a peer's ranked lists contains the same option twice, such as the same version.
     #[error("a peer listed a priority twice")]
     DuplicatePriority,
-    /// One of a peer's lists, such as its supported versions, has `MAX_PRIORITIES` or more entries.
     #[error("a peer listed {MAX_PRIORITIES} or more priorities")]
     TooManyPriorities,
 }

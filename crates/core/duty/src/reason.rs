@@ -13,7 +13,6 @@ pub enum Reason {
     NotOurDuty,
     /// The duty's slot is too far in the future. Most duties are accepted at most one slot ahead of this node's clock.
     TooEarly,
-    /// The duty's deadline has passed.
     Expired,
     /// The local beacon node did not return the data for the duty, such as attestation data or a block.
     BeaconNodeSilent,
@@ -21,9 +20,9 @@ pub enum Reason {
     Undecided,
     /// Too few partial RANDAO reveals for a block.
     RandaoIncomplete,
-    /// The slashing protection database (the ledger) refused to allow the signature.
+    /// The ledger refused to allow the signature.
     LedgerRefused,
-    /// The slashing protection database (the ledger) could not write to disk.
+    /// The ledger could not write to disk.
     LedgerUnavailable,
     /// The validator client never signed.
     ValidatorClientSilent,
@@ -47,7 +46,6 @@ pub enum Reason {
     WrongCommittee,
     /// The duty data that the consensus leader proposed is for a different slot than the duty.
     WrongSlot,
-    /// The source or target epoch is wrong for the slot.
     WrongEpoch,
     /// The attestation's source or target checkpoint differs from the local beacon node's.
     CheckpointsDiffer,
@@ -64,13 +62,10 @@ pub enum Reason {
     /// The consensus leader's proposal cannot be validated yet, because the local beacon node has not returned the duty data to compare it
     /// with.
     OwnViewMissing,
-    /// The block has the wrong proposer.
     WrongProposer,
-    /// The block's parent is unknown to the local beacon node.
     ParentUnknown,
     /// The block's RANDAO reveal is not the validator's.
     WrongRandao,
-    /// The block pays a fee recipient other than the cluster's.
     WrongFeeRecipient,
     /// The block pays the wrong fee recipient, and the cluster had published no proposer preferences for the slot (Gloas). Those
     /// preferences are how the network learns the validator's fee recipient.
@@ -106,9 +101,8 @@ pub enum Reason {
     SignedOtherwise,
     /// The block comes from a builder, but the cluster does not accept builder blocks.
     BuilderNotWanted,
-    /// Too many exits are already waiting for signatures.
     TooManyExits,
-    /// Signing is held back because this node has not yet ruled out that its slashing protection database (the ledger) is an outdated copy.
+    /// Signing is held back because this node has not yet ruled out that its ledger is an outdated copy.
     LedgerUnwitnessed,
     /// Signing is suspended because two processes are running with this node's identity, and the local process started later than the
     /// other.
@@ -169,7 +163,6 @@ pub enum Reason {
     /// The outcome of the block proposal is unknown. Another node had to publish the block, and this node's beacon nodes are too unhealthy
     /// or too far behind to show whether that happened.
     PublicationUnseen,
-    /// The validator is slashed.
     ValidatorSlashed,
 }
 
@@ -399,7 +392,6 @@ impl Reason {
         self.entry().text
     }
 
-    /// Returns the explanation for the operator, tailored to a duty of this kind.
     pub const fn text_for(self, kind: DutyKind) -> &'static str {
         self.entry_for(kind).text
     }

@@ -29,7 +29,6 @@ const KINDS: [DutyKind; 6] = [
     DutyKind::PayloadAttestation,
 ];
 
-/// The known duties of the cluster's validators.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
@@ -124,7 +123,6 @@ impl Schedule {
         Some(resolved.payload_committee.get(&slot).unwrap_or(&NOBODY))
     }
 
-    /// Returns the key of the cluster's validator with this index.
     pub(crate) fn key_of(&self, validator: ValidatorIndex) -> Option<GroupKey> {
         self.validators.get(&validator).copied()
     }
@@ -494,7 +492,6 @@ impl Schedule {
         events.filter(|at| now < *at).fold(next_slot, Time::min)
     }
 
-    /// Returns the number of epochs with known duties.
     pub(crate) fn len(&self) -> usize {
         self.epochs.len()
     }

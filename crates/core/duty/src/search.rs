@@ -40,25 +40,19 @@ impl BlockSearch {
     }
 }
 
-/// The result of a complete [`BlockSearch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchResult {
     /// The slot from which on all attestations were searched for. A sample makes it later than requested.
     pub since: Slot,
-    /// The block at which the search started.
     pub head: Root,
-    /// That block's slot.
     pub head_slot: Slot,
-    /// The attestations found.
     pub attestations: Vec<IncludedAttestation>,
 }
 
 /// An aggregate attestation in a block, to which some of the cluster's validators have contributed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IncludedAttestation {
-    /// The slot of the block that includes it.
     pub included_in: Slot,
-    /// What it votes for.
     pub data: AttestationData,
     /// The cluster's validators among its attesters, going by the beacon node's current committees.
     pub validators: Vec<ValidatorIndex>,
@@ -67,21 +61,13 @@ pub struct IncludedAttestation {
 /// A message on chain that may be from one of the cluster's validators. Its signature has not been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sighting {
-    /// An attestation.
     Attestation(IncludedAttestation),
-    /// A block in a slot in which the cluster had to propose.
-    Block {
-        /// The block's slot.
-        slot: Slot,
-        /// The block's root.
-        root: Root,
-    },
+    Block { slot: Slot, root: Root },
 }
 
 /// How far the search has got. At most one request is in flight.
 #[derive(Debug, Default)]
 pub(crate) struct SearchProgress {
-    /// The latest slot in which the engine has considered a request.
     considered_in: Option<Slot>,
     requested_in: Option<Slot>,
     searched: Option<Searched>,

@@ -16,13 +16,10 @@ use crate::{Assignment, ClientQuery, Content, Duty, Reason, RequestId};
 /// The state of one duty, from its first message or event until it is over.
 #[derive(Default)]
 pub(crate) struct DutyState {
-    /// The progress of consensus on this duty.
     pub(crate) phase: Phase,
     /// The consensus instance. `None` until the duty begins or a peer sends a message for it, and for duties without consensus.
     pub(crate) agreement: Option<Box<Agreement>>,
-    /// The partial signatures, and the complete ones made from them.
     pub(crate) signatures: PartialSignatures,
-    /// The validator client's requests that are waiting for the consensus decision.
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
     /// A step that is scheduled for later, such as sending the payload envelope or refetching payload attestation data, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
@@ -33,7 +30,6 @@ pub(crate) struct DutyState {
     /// reached this node. Used to explain a miss. It is stored here because the block proposal's `DutyState` is gone by the time the miss
     /// is reported.
     pub(crate) lacks_envelope: bool,
-    /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
     /// Why this node delayed signing, for example because its slashing DB might have been outdated. Set only if signing became possible too
     /// late: the duty's slot was over, and the validator client had stopped waiting. Used to explain the miss.
@@ -84,10 +80,12 @@ pub(crate) enum Phase {
     /// The payload attestation is due, but the local beacon node saw no block for the slot in time. This node does not start consensus for
     /// the duty, but joins if a peer does.
     WithoutBlock,
-    /// Consensus is running.
     Agreeing,
     /// The cluster decided on a hash in `round`, but the value has not arrived. Nothing can be signed until it does.
-    DecidedWithoutValue { round: Round, leader: PeerIndex },
+    DecidedWithoutValue {
+        round: Round,
+        leader: PeerIndex,
+    },
     /// The cluster has reached consensus on what to sign. The field says whether this node has the slashing DB's permission to sign, and
     /// for which validators.
     Decided(PermitStatus),
@@ -99,7 +97,6 @@ pub(crate) enum PlannedStep {
     /// Requests the payload attestation data from the beacon node again. The beacon node had not yet seen the slot's block, payload or
     /// blobs, and they may still arrive.
     FetchPayloadVote,
-    /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
     /// Sends the peers the execution payload envelope (Gloas) of the block that the cluster agreed on, which this node built.
     ///

@@ -28,7 +28,6 @@ pub(crate) struct SyncHeads {
 
 /// The inputs for choosing the head that the sync committee messages sign.
 pub(crate) struct Choice<'a> {
-    /// The slot of the sync committee messages.
     pub(crate) slot: Slot,
     /// This node's own candidate: the local beacon node's head when the validator client asked which block root to sign.
     pub(crate) own: SyncHead,

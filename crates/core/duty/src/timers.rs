@@ -94,7 +94,6 @@ impl DutyState {
         }
     }
 
-    /// When the duty's next timer fires.
     pub(crate) fn deadline(&self, duty: Duty, window: &Window) -> Option<Time> {
         let timers = Timer::OF_AGREEMENT.into_iter().chain(Timer::OTHERS);
         timers.filter_map(|timer| self.time_of(timer, duty, window)).min()

@@ -18,7 +18,6 @@ use crate::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Reason, Validat
 pub(crate) use aggregation::{AggregatorView, ContributionView, aggregator, contributions};
 pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 
-/// The result of validating a consensus value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Validity {
     /// The data proposed in consensus is valid. The slashing DB may still refuse permission to sign it.
@@ -79,7 +78,6 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) slot: Slot,
     /// The validators on duty according to the local beacon node, or `None` if not known yet.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
-    /// The attestation data from the local beacon node.
     pub(crate) own: Option<&'a AttestationData>,
     /// Whether the local beacon node knows and has verified the head block that the proposed attestation data votes for. `None` until the
     /// beacon node has responded.
@@ -221,7 +219,6 @@ pub(crate) struct PayloadVoteView<'a> {
     pub(crate) slot: Slot,
     /// The payload committee's members according to the local beacon node, or `None` if not known yet.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
-    /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
     /// Whether consensus has taken long enough to relax validation. That takes at least f + 1 rounds, where f is the number of faulty nodes
     /// tolerated.

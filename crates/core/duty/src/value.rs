@@ -20,7 +20,6 @@ use crate::priority::CommonPriorities;
 /// never hashes.
 #[derive(Clone, Debug)]
 pub struct Value {
-    /// The hash by which consensus messages refer to this value.
     pub hash: Hash,
     /// The data that the nodes are to agree on, such as attestation data or a block, decoded from `bytes`.
     pub content: Content,
@@ -33,19 +32,14 @@ pub struct Value {
 pub enum Content {
     /// Attestation data for each validator of the cluster that attests in the slot.
     Attester(AttesterSet),
-    /// The block of the one validator that proposes in the slot.
     Proposer {
-        /// The proposing validator.
         key: GroupKey,
-        /// The unsigned block.
         proposal: Arc<Proposal>,
     },
-    /// One aggregate attestation for each of the cluster's validators that is an aggregator in the slot.
     Aggregator(AggregateSet),
     /// The sync committee contributions for each of the cluster's validators that is a sync committee aggregator in the slot. Each
     /// validator's list is sorted by subcommittee index.
     SyncContribution(ContributionSet),
-    /// The payload attestation data for each validator of the cluster in the payload timeliness committee.
     PayloadAttestation(PayloadAttestationSet),
     /// The versions, protocols and block types that the peers support in common, ranked by preference.
     Priorities(Arc<CommonPriorities>),
@@ -61,7 +55,6 @@ impl Content {
         }
     }
 
-    /// Returns the number of validators for which this holds data to sign.
     pub fn validators(&self) -> usize {
         match self {
             Content::Attester(set) => set.len(),
@@ -153,7 +146,6 @@ impl FromIterator<(GroupKey, AttesterDatum)> for AttesterSet {
 /// committee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterDatum {
-    /// The data to sign.
     pub data: AttestationData,
     /// The validator's beacon committee, and its index within that committee. `duty.pubkey` is the validator's public key, not that of a
     /// node's key share.
@@ -163,7 +155,6 @@ pub struct AttesterDatum {
 /// A verified QBFT message, with any duty data (such as attestation data or a block) that was attached to it.
 #[derive(Clone, Debug)]
 pub struct ConsensusMessage {
-    /// The duty, which identifies the consensus instance.
     pub duty: crate::Duty,
     /// The QBFT message, which refers to the proposed duty data only by hash.
     pub message: qbft::Message,

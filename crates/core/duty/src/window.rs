@@ -21,7 +21,6 @@ pub struct Window {
 }
 
 impl Window {
-    /// Creates the timing rules for the chain with this spec.
     pub fn new(spec: Spec) -> Window {
         Window { spec }
     }
@@ -30,7 +29,6 @@ impl Window {
         &self.spec
     }
 
-    /// Returns the slot's start time.
     pub(crate) fn slot_start(&self, slot: Slot) -> Time {
         Time(self.spec.slot_start_ns(slot))
     }

@@ -1,9 +1,7 @@
 //! The reasons why an operator has to make a new backup.
 
-/// Why a backup is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupNeed {
-    /// The node has no backup.
     NoBackup,
     /// A ceremony has created key shares that are not in any backup.
     NewShares,

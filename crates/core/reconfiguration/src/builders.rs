@@ -19,7 +19,6 @@ const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 /// they have missed, or to detect a mismatch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuilderReport {
-    /// The reporting node's copy of the cluster's builder list.
     list: BuilderList,
     /// A hash of the authentication data for all of this node's builders, both from the cluster's list and from the node's own settings. A
     /// validator signs a builder's `data` to authenticate its requests to that builder.
@@ -48,7 +47,6 @@ pub struct PeerReports {
 }
 
 impl PeerReports {
-    /// Stores the builder configuration that `peer` has reported, replacing its previous report.
     pub fn note(&mut self, peer: PeerIndex, report: BuilderReport) {
         self.reports.insert(peer, report);
     }

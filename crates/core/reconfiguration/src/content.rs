@@ -35,7 +35,6 @@ pub enum Content {
         /// The `VoluntaryExit::epoch` to sign: the earliest epoch in which the exits can be processed. It is fixed here because all
         /// operators must sign the same message.
         epoch: Epoch,
-        /// The validators to exit.
         validators: Vec<Exiting>,
     },
     /// Signs voluntary exits without publishing them. The partial signatures are encrypted for the operator who suggested this change. That
@@ -43,7 +42,6 @@ pub enum Content {
     ExitFiles {
         /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
-        /// The validators to sign exits for.
         validators: Vec<Exiting>,
         /// The encryption public key of the operator who suggested this change. Each operator encrypts its partial exit signatures to this
         /// key.
@@ -63,11 +61,9 @@ pub enum Content {
     RemoveValidators(Vec<u32>),
     /// Resharing: new key shares for the same operators.
     NewShares,
-    /// Replaces an operator with a new one.
     ReplaceOperator {
         /// The departing operator's position in the lock.
         leaving: u8,
-        /// The joining operator.
         joining: Newcomer,
     },
     /// Adds these operators to the cluster, after the existing ones. A key ceremony gives all operators new key shares.
@@ -90,15 +86,12 @@ pub enum Content {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FeeGroup {
-    /// The address that receives the validators' fees.
     pub fee_recipient: Address,
-    /// The validators' gas limit.
     pub gas_limit: u64,
     /// The validators' positions in the lock.
     pub validators: Vec<u32>,
 }
 
-/// A validator named in a suggested exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exiting {
@@ -113,19 +106,14 @@ pub struct Exiting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewValidators {
-    /// The number of new validators.
     pub count: u32,
-    /// The address that receives the validators' fees.
     pub fee_recipient: Address,
-    /// The validators' withdrawal address.
     pub withdrawal: Address,
 }
 
-/// An operator that is joining the cluster: its node's identity and addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Newcomer {
-    /// The ENR of the new operator's node.
     pub record: String,
     /// The node's addresses, as `host:port` or multiaddrs. Empty if the node has no open port.
     pub addresses: Vec<String>,
@@ -164,7 +152,6 @@ pub struct Needed {
 }
 
 impl Content {
-    /// Whether the change needs a key ceremony, which gives the cluster a new lock.
     pub fn changes_lock(&self) -> bool {
         !matches!(
             self,
@@ -264,13 +251,11 @@ impl Content {
         }
     }
 
-    /// Returns the public keys of the validators that this change removes from `lock`.
     pub fn removed_validators(&self, lock: &Lock) -> Vec<GroupKey> {
         let Content::RemoveValidators(positions) = self else { return Vec::new() };
         positions.iter().filter_map(|position| key_at(lock, *position)).collect()
     }
 
-    /// Whether the change removes this operator from the cluster.
     pub fn removes(&self, operator: PeerIndex) -> bool {
         match self {
             Content::ReplaceOperator { leaving, .. } => *leaving == operator.0,

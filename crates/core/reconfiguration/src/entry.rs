@@ -36,7 +36,6 @@ pub enum State {
 pub struct Entry {
     /// The hash that identifies this suggested cluster change in the operators' messages.
     pub id: Id,
-    /// The operator who suggested this cluster change.
     pub author: PeerIndex,
     /// The suggested change, with its creation and expiry times.
     pub suggestion: Suggestion,
@@ -51,7 +50,6 @@ pub struct Entry {
     /// A signed approval message does not set this flag, because nothing that arrives from a peer may unlock the key shares. So after a
     /// restore from backup, the operator has to approve again.
     pub(crate) has_consent: bool,
-    /// Whether this node has finished applying the suggested cluster change.
     pub(crate) is_finished: bool,
     /// Whether this node has found that this suggested cluster change can no longer take effect, because another change has replaced it.
     /// For example, a newer fee recipient or builder list may already be in effect.

@@ -23,20 +23,16 @@ pub struct Import {
     pub validators: Vec<ImportedValidator>,
 }
 
-/// A validator that is already on the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImportedValidator {
-    /// The validator's public key.
     pub public_key: GroupKey,
-    /// The address that receives the validator's fees.
     pub fee_recipient: Address,
     /// The withdrawal address for the lock. Each approving operator compares it with the chain.
     pub withdrawal: Address,
 }
 
 impl Import {
-    /// Returns the validators' public keys.
     pub fn keys(&self) -> impl Iterator<Item = GroupKey> {
         self.validators.iter().map(|validator| validator.public_key)
     }

@@ -15,11 +15,9 @@ use crate::content::Content;
 /// registered. Anything unknown is left empty, and never makes a change count as obsolete.
 #[derive(Clone, Debug, Default)]
 pub struct InEffect {
-    /// Each validator's latest registration.
     pub registrations: BTreeMap<GroupKey, ValidatorRegistration>,
     /// The block builders that the operators have most recently agreed to use. This list supersedes any older suggested one.
     pub builders: BuilderList,
-    /// The validators that are exiting, or have left the chain.
     pub leaving: BTreeSet<GroupKey>,
 }
 

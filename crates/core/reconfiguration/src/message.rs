@@ -52,12 +52,10 @@ pub struct Suggestion {
 pub enum Body {
     /// The operator suggests a change. Suggesting a change does not approve it.
     Suggestion(Suggestion),
-    /// The operator approves the suggested cluster change with this ID.
     Approval(Id),
     /// The operator permanently declines the suggested cluster change with this ID, and cancels any earlier approval. If this operator
     /// suggested the change, it is withdrawn.
     Decline(Id),
-    /// The operator's node failed to apply the cluster change with this ID.
     Failure(Id),
     /// The operator's partial signatures over the validator registrations or voluntary exits that a cluster change calls for. The
     /// operator's node sends them only once the change has the required number of approvals.
@@ -72,7 +70,6 @@ pub enum Body {
     /// The operator reports that the key ceremony for a suggested change has succeeded: their node has the resulting cluster lock, signed
     /// by all operators.
     Changed {
-        /// The ID of the cluster change that produced the new cluster lock.
         id: Id,
         /// The last epoch in which the key shares of the replaced lock may sign, before the new lock's shares take over. `None` if the new
         /// lock keeps the same shares.
@@ -86,7 +83,6 @@ pub enum Body {
 /// needs `Suggestion` before `Approval`, and `Approval` before `Signatures`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "they are described at `Body`")]
 pub enum Kind {
     Suggestion,
     Decline,
@@ -101,7 +97,6 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedMessage {
-    /// The hash of the cluster lock that the message applies to.
     pub lock: Root,
     /// The signing operator's position in the lock.
     pub operator: u8,
@@ -119,7 +114,6 @@ impl SignedMessage {
         SignedMessage { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
     }
 
-    /// Returns the ID of the suggested cluster change that this message proposes or responds to.
     pub fn id(&self) -> Id {
         match &self.body {
             Body::Suggestion(_) => Id(Root(self.digest())),
@@ -128,7 +122,6 @@ impl SignedMessage {
         }
     }
 
-    /// Returns the kind of the message.
     pub fn kind(&self) -> Kind {
         match self.body {
             Body::Suggestion(_) => Kind::Suggestion,
@@ -140,7 +133,6 @@ impl SignedMessage {
         }
     }
 
-    /// Returns the message as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a message always makes JSON")
     }

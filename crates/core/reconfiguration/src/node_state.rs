@@ -18,8 +18,8 @@ pub struct Markers {
     pub unused: Option<(Root, Epoch)>,
     /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
-    /// Whether the marker file `after-charon` exists. It means that Charon, Obol's distributed validator client, has run in this directory,
-    /// so the slashing DB may lack what Charon signed.
+    /// Whether the marker file `after-charon` exists. It means that Charon has run in this directory, so the slashing DB may lack what
+    /// Charon signed.
     pub is_after_charon: bool,
     /// Whether the data directory has the file `keys-watched`, which exists while a doppelganger check is under way.
     pub are_keys_watched: bool,
@@ -64,15 +64,14 @@ pub enum History {
     /// still compares the DB with what its peers have seen it sign (the rollback check), unless the operator has declared the DB
     /// trustworthy.
     Own,
-    /// This data directory was previously used by Charon, Obol's distributed validator client. What Charon signed may be missing from the
-    /// slashing DB.
+    /// This data directory was previously used by Charon. What Charon signed may be missing from the slashing DB.
     AfterCharon,
     /// The slashing DB comes from a backup, so it lacks everything signed since.
     ///
     /// The DB may also lack an expiry for the restored key shares. A resharing writes into the DB the last epoch in which the replaced
     /// shares may sign, and an earlier backup misses that record.
     ///
-    /// If the node was both restored and migrated from Obol's Charon client, this variant takes precedence over [`History::AfterCharon`].
+    /// If the node was both restored and migrated from Charon, this variant takes precedence over [`History::AfterCharon`].
     Restored,
 }
 
@@ -103,7 +102,6 @@ pub enum Phase {
     Switching,
 }
 
-/// Whether a starting node runs the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
     /// The operator has chosen to skip the doppelganger check. Any unfinished check is abandoned, so it does not resume at a later start.

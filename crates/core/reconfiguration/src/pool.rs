@@ -39,7 +39,6 @@ pub struct SuggestionPool {
     key: NodeKey,
     me: PeerIndex,
     entries: BTreeMap<Id, Entry>,
-    /// The ID of the suggested cluster change for which this node has begun a key ceremony.
     ceremony: Option<Id>,
     /// The IDs of the suggested cluster changes that the operators abandoned before they took effect.
     ///
@@ -85,12 +84,10 @@ impl SuggestionPool {
         })
     }
 
-    /// Returns the cluster lock that all suggested changes in this pool apply to.
     pub fn lock(&self) -> &Arc<Lock> {
         &self.lock
     }
 
-    /// Returns this node's position among the lock's operators.
     pub fn me(&self) -> PeerIndex {
         self.me
     }

@@ -5,14 +5,12 @@ use eth::Epoch;
 /// What a node's directory says about a validator of which it has a key share.
 #[derive(Clone, Copy, Debug)]
 pub struct Departure {
-    /// Whether the node's cluster lock lists the validator.
     pub is_in_lock: bool,
     /// The epoch that the node recorded when it switched to a lock without the validator.
     pub last_epoch: Option<Epoch>,
     /// The last epoch of the node's previous lock, if the cluster has imported keys since the removal. The validator may have returned and
     /// left again, under locks that a restored node has skipped.
     pub possible_return_until: Option<Epoch>,
-    /// Whether the node's latest backup has its present lock.
     pub is_backed_up: bool,
 }
 

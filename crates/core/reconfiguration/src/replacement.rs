@@ -184,7 +184,6 @@ impl ReplacementProofs {
         &self.void
     }
 
-    /// Returns the JSON that the node stores and [`ReplacementProofs::open`] reads.
     pub fn to_json(&self) -> Vec<u8> {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();

@@ -195,7 +195,6 @@ pub fn recipients_hash(recipients: &[&str]) -> Root {
 pub struct Label {
     /// Identifies the cluster lock that the encrypted key shares belong to, and orders it relative to the cluster's other locks.
     pub generation: Generation,
-    /// The node that owns the encrypted key shares.
     pub node: NodePublicKey,
     /// The size of the cluster lock's file, in bytes. A node that fetches the lock from a peer accepts up to twice this size, because the
     /// peer's copy may be formatted differently.
@@ -275,7 +274,6 @@ impl ShareBundle {
         self.0.label
     }
 
-    /// Returns the encrypted shares.
     pub fn content(&self) -> &[u8] {
         &self.0.content
     }

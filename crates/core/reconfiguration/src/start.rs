@@ -129,7 +129,6 @@ pub struct Precautions {
     /// Whether the node runs the doppelganger check before it signs, and why. The check watches the chain for another signer of the same
     /// validators.
     pub watch: Watch,
-    /// Whether the node starts from a restored backup.
     pub is_restored: bool,
 }
 

@@ -28,6 +28,7 @@
 //!
 //! Read next: [`Request`], [`Ledger`], then the rules in `history.rs`, then [`Store`] and [`Interchange`].
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![forbid(unsafe_code)]
 
 mod brake_record;

@@ -25,7 +25,6 @@ pub use channel::{Channel, IncomingMessage};
 pub use charon_version::CharonVersion;
 pub use proto::{SyncReport, SyncResponse};
 
-/// Encodes and decodes the messages of one node in one ceremony.
 #[derive(Clone, Debug)]
 pub struct Codec {
     me: PeerIndex,
@@ -50,7 +49,6 @@ pub enum Subject {
     /// The message carries the sender's partial signatures. The `SignedObject` says what they sign: the deposit messages for one deposit
     /// amount, the builder registrations, or the cluster lock's hash.
     Signed(SignedObject),
-    /// A dealer's secret shares.
     Shares,
     /// A kind of message that a peer sends once for each validator. Two such messages may be for different validators. So a newer one never
     /// replaces an older one that is still waiting to be processed.
@@ -59,9 +57,7 @@ pub enum Subject {
     Unknown,
 }
 
-/// An encoded message for a peer.
 pub struct OutgoingMessage {
-    /// The recipient.
     pub to: PeerIndex,
     /// The message's type, which determines the libp2p protocol that it is sent on.
     pub channel: Channel,

@@ -7,7 +7,6 @@ use prost::encoding::{decode_varint, encode_varint};
 
 use crate::reject::Reject;
 
-/// One raw protobuf field: its field number and its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field<'a> {
     /// A length-delimited protobuf field, such as a nested message or a string. Holds the field number and the content.

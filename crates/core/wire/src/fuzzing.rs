@@ -37,7 +37,6 @@ pub fn registrations(bytes: &[u8]) {
     assert_eq!(registrations::encode(&decoded), bytes);
 }
 
-/// Returns a sample of encoded peer info, as a fuzzing seed.
 pub fn peer_info_sample() -> Vec<u8> {
     let info = PeerInfo {
         version: "v1.10.0".to_owned(),
@@ -150,7 +149,6 @@ fn ceremony_codec(me: PeerIndex) -> Codec {
     Codec::new(me, (0..4).map(PeerIndex), ([7; 32], [7; 32]), CharonVersion::V1_11)
 }
 
-/// Returns the encoded message that `output` sends to a peer.
 fn encoded(codec: &Codec, output: &Output) -> Vec<u8> {
     codec.outgoing(output).expect("it is for a peer").bytes.to_vec()
 }
@@ -158,13 +156,9 @@ fn encoded(codec: &Codec, output: &Output) -> Vec<u8> {
 /// The raw wire fields of a consensus message. They are not validated, so that fuzz targets can sign invalid messages.
 #[derive(Clone, Debug)]
 pub struct RawMessage {
-    /// The QBFT message type number.
     pub kind: i64,
-    /// The duty's slot and type number.
     pub duty: (u64, i32),
-    /// The index of the peer that claims to have signed the message.
     pub peer: i64,
-    /// The QBFT round number.
     pub round: i64,
     /// The last round in which the sender prepared a value.
     pub prepared_round: i64,
@@ -175,7 +169,6 @@ pub struct RawMessage {
 }
 
 impl RawMessage {
-    /// Signs the message with `key`, and returns its encoding.
     pub fn signed(self, key: &NodeKey) -> Vec<u8> {
         let mut message = proto::QbftMessage {
             r#type: self.kind,

@@ -8,7 +8,6 @@ use qbft::{Hash, PeerIndex};
 
 use crate::share_map::BindFault;
 
-/// The reason why a received message was rejected.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Reject {
     /// The bytes are not a valid protobuf encoding of the expected message.
@@ -29,10 +28,8 @@ pub enum Reject {
         /// The maximum number of entries allowed.
         limit: usize,
     },
-    /// The type of a consensus message is unknown.
     #[error("unknown message type {0}")]
     MessageType(i64),
-    /// The duty's type is unknown or deprecated.
     #[error("unknown duty type {0}")]
     DutyType(i32),
     /// This version does not support this type of message for this kind of duty.
@@ -42,12 +39,10 @@ pub enum Reject {
     /// sender has not prepared a value.
     #[error("round {round} or prepared round {prepared_round} is out of range")]
     Round {
-        /// The round in the message.
         round: i64,
         /// The prepared round in the message.
         prepared_round: i64,
     },
-    /// The signer's index is out of range for the cluster.
     #[error("unknown peer {0}")]
     Signer(i64),
     /// The signature was not made by the peer that the message claims as its signer.
@@ -81,10 +76,8 @@ pub enum Reject {
     /// In a set of per-validator values or partial signatures, an entry's key is not a public key in lower-case hex.
     #[error("the key is not 0x and 96 lower-case hex digits")]
     Key,
-    /// A set contains the same validator twice.
     #[error("a validator appears twice")]
     TwiceTheKey,
-    /// An unknown fork number.
     #[error("{0}")]
     Fork(#[from] UnknownFork),
     /// A consensus-layer object in the message, such as an attestation or a block, cannot be decoded.
@@ -102,7 +95,6 @@ pub enum Reject {
     /// A broadcast in a key ceremony has an unknown message ID, or its protobuf type does not match that ID.
     #[error("unknown announcement {0:?}")]
     Announcement(String),
-    /// The message belongs to another ceremony.
     #[error("it belongs to the key ceremony of a different cluster definition")]
     OtherCeremony,
     /// A key ceremony message names the wrong operator as its recipient or sender.
@@ -131,7 +123,6 @@ pub enum Reject {
     /// A peer's ranked lists of supported versions, protocols and block types are invalid, for example too long or with duplicates.
     #[error("{0}")]
     Priorities(#[from] PriorityError),
-    /// A timestamp is missing or out of range.
     #[error("the time {0} is missing or out of range")]
     Time(&'static str),
     /// The Git commit hash that a peer reports for its software is neither 7 lower-case hex digits nor `unknown`.

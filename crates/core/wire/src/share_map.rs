@@ -25,10 +25,7 @@ pub enum BindFault {
     UnknownPeer,
     /// The share index in the message belongs to someone other than the sender.
     #[error("share {claimed} is not the sender's")]
-    ForeignShare {
-        /// The share index in the message.
-        claimed: i64,
-    },
+    ForeignShare { claimed: i64 },
 }
 
 impl<P: Ord + Copy> ShareMap<P> {

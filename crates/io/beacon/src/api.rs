@@ -38,7 +38,6 @@ pub(crate) const ITEM_BODY_MAX: usize = 4 << 10;
 /// The maximum body size for a submitted list (attestations, validator ids), in bytes. The largest lists are a whole epoch's selection
 /// proofs: 280 bytes of JSON per validator, or 2.8 MB for ten thousand.
 pub const LIST_BODY_MAX: usize = 8 << 20;
-/// The maximum number of items in a submitted list.
 pub const LIST_ITEMS_MAX: usize = 1 << 16;
 /// The maximum body size for a block with its blobs, in JSON or SSZ.
 ///
@@ -50,16 +49,13 @@ pub const BLOCK_BODY_MAX: usize = 40 << 20;
 /// The Beacon API's plain response envelope: `{"data": …}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data<T> {
-    /// The content of the response.
     pub data: T,
 }
 
 /// The Beacon API's response envelope for data whose format depends on the fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versioned<T> {
-    /// The fork that `data` is encoded for.
     pub version: Fork,
-    /// The content of the response.
     pub data: T,
 }
 
@@ -71,7 +67,6 @@ pub struct Dependent<T> {
     /// Whether the beacon node has not yet verified the execution payload of its head.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub execution_optimistic: bool,
-    /// The duties.
     pub data: T,
 }
 
@@ -80,10 +75,8 @@ pub struct Dependent<T> {
 pub struct ErrorBody {
     /// The HTTP status code, repeated in the body.
     pub code: u16,
-    /// What went wrong.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub message: String,
-    /// Which items of a submitted list were refused.
     #[serde(default, deserialize_with = "eth::optional::or_default", skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<IndexedFailure>,
 }
@@ -94,7 +87,6 @@ pub struct IndexedFailure {
     /// The item's zero-based index in the submitted list.
     #[serde(deserialize_with = "number_or_text")]
     pub index: usize,
-    /// The reason why the item was rejected.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub message: String,
 }
@@ -102,16 +94,13 @@ pub struct IndexedFailure {
 /// A beacon node's sync status, as returned by `GET /eth/v1/node/syncing`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Syncing {
-    /// Slot of the node's head.
     pub head_slot: Slot,
-    /// How many slots the head is behind.
     pub sync_distance: Slot,
     /// Whether the node is syncing, in which case its responses are outdated.
     pub is_syncing: bool,
     /// Whether the execution payload of the head is not yet verified.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub is_optimistic: bool,
-    /// Whether the execution client is unreachable.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub el_offline: bool,
 }
@@ -119,10 +108,8 @@ pub struct Syncing {
 /// A beacon node's peer counts, as returned by `GET /eth/v1/node/peer_count`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerCount {
-    /// The number of connected peers.
     #[serde(with = "eth::quoted_u64")]
     pub connected: u64,
-    /// The number of peers being dialled.
     #[serde(
         default,
         serialize_with = "eth::quoted_u64::serialize",
@@ -136,7 +123,6 @@ pub struct PeerCount {
         deserialize_with = "eth::optional::or_zero"
     )]
     pub disconnected: u64,
-    /// The number of peers being disconnected.
     #[serde(
         default,
         serialize_with = "eth::quoted_u64::serialize",
@@ -148,9 +134,7 @@ pub struct PeerCount {
 /// One entry of `POST /eth/v1/validator/prepare_beacon_proposer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposerPreparation {
-    /// The validator that proposes.
     pub validator_index: ValidatorIndex,
-    /// The address that receives the fees of its blocks.
     pub fee_recipient: Address,
 }
 
@@ -166,7 +150,6 @@ pub enum BroadcastValidation {
 }
 
 impl BroadcastValidation {
-    /// Returns the value for the `broadcast_validation` query parameter.
     pub fn name(self) -> &'static str {
         match self {
             BroadcastValidation::Gossip => "gossip",
@@ -189,9 +172,7 @@ impl BroadcastValidation {
 pub struct BlockSummary {
     /// Hash tree root of the block.
     pub root: Root,
-    /// The block's slot.
     pub slot: Slot,
-    /// The root of the parent block.
     pub parent_root: Root,
     /// Whether the block's execution payload has not been verified yet.
     pub execution_optimistic: bool,
@@ -200,9 +181,7 @@ pub struct BlockSummary {
 /// The data of a `head` event. A `head_v2` event has the same roots under different field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadEvent {
-    /// Slot of the new head.
     pub slot: Slot,
-    /// The block root of the new head.
     pub block: Root,
     /// Whether the new head is the first block of its epoch.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
@@ -328,7 +307,6 @@ pub(crate) fn may_be_importing(message: &str) -> bool {
     REPEATED.iter().any(|words| letters.contains(words))
 }
 
-/// Whether an error message means that the validator is already exiting.
 pub(crate) fn is_already_exited(message: &str) -> bool {
     const EXITED: [&str; 4] =
         ["alreadyexited", "alreadyinitiatedexit", "alreadysubmittedanexit", "exitinitiated"];

@@ -171,7 +171,6 @@ impl Client {
         self.inner.endpoints.iter().map(|endpoint| endpoint.name().to_owned()).collect()
     }
 
-    /// Whether there is more than one endpoint.
     pub fn has_several(&self) -> bool {
         self.inner.endpoints.len() > 1
     }

@@ -12,23 +12,19 @@ use crate::api::{IndexedFailure, is_already_known};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
-    /// No beacon node is configured.
     NoEndpoint,
     /// An endpoint is not an HTTP URL.
     BadEndpoint {
         /// The endpoint, without credentials.
         endpoint: String,
-        /// Why the endpoint is invalid.
         why: String,
     },
     /// A configured header is not valid HTTP. The value is not shown, because it may be a secret.
     BadHeader {
-        /// The header's name.
         name: String,
     },
     /// The HTTP client could not be built, for instance because the system has no root certificates.
     Http {
-        /// The underlying library's error message.
         why: String,
     },
     /// The path of a forwarded request would leave the endpoint's base path.
@@ -38,14 +34,12 @@ pub enum Error {
     },
     /// No endpoint returned a valid response.
     Failed {
-        /// The name of the request.
         request: &'static str,
         /// One entry per endpoint, in the order they failed.
         failures: Vec<EndpointFailure>,
     },
     /// Some items of a submitted list were rejected by every endpoint. Each of the other items was accepted by at least one endpoint.
     Rejected {
-        /// The request's name as it appears in metrics and error messages.
         request: &'static str,
         /// The refused items, by their position in the submitted list.
         failures: Vec<IndexedFailure>,
@@ -89,24 +83,19 @@ impl Explain for Error {
 pub struct EndpointFailure {
     /// The endpoint, without credentials.
     pub endpoint: String,
-    /// What went wrong at the endpoint.
     pub problem: Problem,
 }
 
-/// Why a request failed at one endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// No connection could be made.
     Unreachable(String),
-    /// The endpoint's TLS certificate is invalid or untrusted.
     Certificate(String),
     /// The connection was lost before the response was complete.
     Broke(String),
     /// No complete response arrived within this timeout.
     TimedOut(Duration),
-    /// The endpoint responded with an HTTP error status.
     Status {
-        /// The HTTP status code.
         code: u16,
         /// The message from the error body, shortened.
         message: String,
@@ -133,9 +122,7 @@ pub enum Problem {
         /// The message from the error body, shortened.
         message: String,
     },
-    /// The beacon node is syncing.
     Syncing {
-        /// How many slots the beacon node is behind.
         distance: u64,
     },
     /// The beacon node's execution client is unreachable or syncing. The beacon node counts as synced, but its head is stalled or
@@ -158,7 +145,6 @@ pub enum Problem {
     NoBlock,
     /// The endpoint is on a different network from the first endpoint or from the cluster.
     WrongNetwork {
-        /// The genesis fork version we expect.
         expected: Version,
         /// The genesis fork version that the endpoint returned, or how else its genesis differs.
         found: String,
@@ -250,12 +236,10 @@ impl Problem {
         if let Problem::Status { retry_after, .. } = self { *retry_after } else { None }
     }
 
-    /// Whether the endpoint asks for fewer requests.
     pub(crate) fn is_rate_limit(&self) -> bool {
         matches!(self, Problem::Status { code: 429, .. }) || self.retry_after().is_some()
     }
 
-    /// Whether the endpoint follows a different chain from the cluster.
     pub(crate) fn is_other_chain(&self) -> bool {
         matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))
     }

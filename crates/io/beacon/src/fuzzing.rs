@@ -13,9 +13,7 @@ use crate::error::Problem;
 /// A canned response that a simulated beacon node returns for every request.
 #[derive(Clone, Debug)]
 pub struct Canned {
-    /// The response headers that the client reads.
     pub headers: Vec<(&'static str, String)>,
-    /// The response body.
     pub body: Bytes,
     /// Whether the simulated beacon node appears to be on a known network. If true, genesis requests get a valid genesis, so that it passes
     /// the client's network check. If false, they get the fixed response in `body`, like every other request.

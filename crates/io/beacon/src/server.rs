@@ -64,7 +64,6 @@ pub struct Server<B> {
     app: Arc<App<B>>,
 }
 
-/// The state that all handlers share.
 pub(crate) struct App<B> {
     backend: B,
     client: Client,
@@ -125,7 +124,6 @@ pub struct ServerConfig {
     pub handshake_timeout: Duration,
     /// The overall timeout for a request, whatever the backend does.
     pub request_timeout: Duration,
-    /// The timeout for receiving a request body.
     pub body_timeout: Duration,
     /// The maximum total size of the request bodies in memory, in bytes. Further requests are rejected with 503.
     pub bodies_max: usize,

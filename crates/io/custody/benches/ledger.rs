@@ -3,8 +3,6 @@
 //! The directory is on disk (`TMPDIR`, else the system's), because the sync is what takes time. Run with
 //! `cargo bench -p custody`.
 
-#![allow(missing_docs)]
-
 use cluster::GroupKey;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use custody::{Owner, SqliteStore};

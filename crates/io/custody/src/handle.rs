@@ -158,7 +158,7 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns the last epoch in which the key shares may sign, if the ledger (the slashing protection database) has recorded such a limit.
+    /// Returns the last epoch in which the key shares may sign, if the ledger has recorded such a limit.
     ///
     /// # Errors
     /// The ledger cannot be opened.

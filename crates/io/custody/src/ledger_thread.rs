@@ -1,5 +1,4 @@
-//! The thread that owns the slashing protection database (the ledger). All requests for permission to sign a block or an attestation go
-//! through its one queue.
+//! The thread that owns the ledger. All requests for permission to sign a block or an attestation go through its one queue.
 //!
 //! After a failed write, the database closes itself. The thread reopens the file before the next request, so signing resumes when the disk
 //! works again.

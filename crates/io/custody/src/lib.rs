@@ -26,6 +26,7 @@
 //! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`request`], [`Custody`], [`SqliteStore`] and the tables in
 //! `ledger_file/schema.rs`; then [`Keyring`], [`Keystore`], [`NodeShares`] and [`KeyCeremony`].
 
+#![warn(missing_docs, clippy::missing_errors_doc)]
 #![deny(unsafe_code)]
 #![allow(
     clippy::disallowed_types,

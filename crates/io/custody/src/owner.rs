@@ -25,9 +25,9 @@ use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
 use crate::request::{Denial, Point, ReducedMessage, Request, Response, Signatures};
 
-/// The privileged interface to a node's key shares and its slashing protection database (the ledger). Unlike a `CustodyHandle`, it can set
-/// the chain spec from which signing roots are computed. It can also execute a key ceremony's commands, which set or remove the last epoch
-/// in which the shares may sign before new shares take over. Clones share the same state.
+/// The privileged interface to a node's key shares and its ledger. Unlike a `CustodyHandle`, it can set the chain spec from which signing
+/// roots are computed. It can also execute a key ceremony's commands, which set or remove the last epoch in which the shares may sign
+/// before new shares take over. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Custody {
     state: SharedState,

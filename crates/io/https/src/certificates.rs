@@ -131,10 +131,8 @@ fn is_trusted_itself(
         && trusted.iter().any(|one| one.as_ref() == certificate.as_ref())
 }
 
-/// A function that reloads the trusted certificates from disk.
 type Reload = fn() -> Vec<CertificateDer<'static>>;
 
-/// A set of trusted certificates.
 #[derive(Debug)]
 struct Roots {
     trusted: Vec<CertificateDer<'static>>,

@@ -202,7 +202,6 @@ impl Resolve for Resolver {
     }
 }
 
-/// Returns the resolver that all HTTP clients share.
 pub(crate) fn for_http() -> Resolver {
     HTTP.clone()
 }
@@ -240,7 +239,6 @@ mod tests {
         vec![SocketAddr::from(([127, 0, 0, last_byte], 0))]
     }
 
-    /// Ends the running lookup of `beacon` with this outcome.
     async fn end_lookup(resolver: &Resolver, outcomes: &mpsc::Sender<Outcome>, outcome: Outcome) {
         let running = resolver.hosts.lock()["beacon"].running.clone().expect("a lookup is running");
         outcomes.send(outcome.clone()).expect("the lookup waits");

@@ -25,7 +25,6 @@ const NO_JSON_RPC: &str = "the response is not valid JSON-RPC";
 #[derive(Clone)]
 pub struct Rpc(pub Url);
 
-/// The error for a failed call to an execution node.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct Error {
@@ -47,12 +46,9 @@ struct Response<T> {
     error: Option<RpcError>,
 }
 
-/// A JSON-RPC error object returned by the server.
 #[derive(Deserialize)]
 pub struct RpcError {
-    /// The JSON-RPC error code.
     pub code: i64,
-    /// The server's error message.
     pub message: String,
 }
 
@@ -62,7 +58,6 @@ pub struct RpcError {
 pub struct Receipt {
     /// `0x1` if the transaction succeeded, and `0x0` if it failed.
     pub status: String,
-    /// The hash of the block that includes the transaction.
     pub block_hash: Option<String>,
 }
 

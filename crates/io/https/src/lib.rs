@@ -58,7 +58,6 @@ pub fn innermost(error: &reqwest::Error) -> String {
     if std::ptr::addr_eq(cause, error) { "the request failed".to_owned() } else { cause.to_string() }
 }
 
-/// An error while reading a response body.
 #[derive(Debug)]
 pub enum BodyError {
     /// The body exceeds the size limit.
@@ -94,7 +93,6 @@ mod tests {
 
     use super::*;
 
-    /// Sends a request to a server that returns `response` for any request.
     async fn send_request(response: &'static str) -> Result<Response, reqwest::Error> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://user:secret@{}/key", listener.local_addr().expect("it listens"));

@@ -19,7 +19,6 @@ use crate::dns::{self, Resolver};
 /// addresses in every response.
 const RECHECK: Duration = Duration::from_secs(30);
 
-/// An HTTP client and its open connections.
 pub struct Pool {
     builder: Box<dyn Fn() -> ClientBuilder + Send + Sync>,
     resolver: Resolver,

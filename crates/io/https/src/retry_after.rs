@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime};
 use reqwest::Response;
 use reqwest::header::RETRY_AFTER;
 
-/// Returns the delay from the response's `Retry-After` header.
 pub fn retry_after(response: &Response) -> Option<Duration> {
     parse_retry_after(response.headers().get(RETRY_AFTER)?.to_str().ok()?, SystemTime::now())
 }

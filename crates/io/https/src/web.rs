@@ -10,7 +10,6 @@ use url::Url;
 use crate::proxy::connection_failure;
 use crate::{BodyError, innermost, outward_client};
 
-/// Timeout for a complete response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for requests that make the server decrypt keystores before it responds.
@@ -104,7 +103,6 @@ pub fn shown(url: &Url) -> String {
 /// The error for a failed HTTP request. Its message never contains the URL.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The server responded with this unsuccessful status.
     #[error("{}", describe_status(*.0))]
     Status(StatusCode),
     /// No usable response arrived. Contains the reason.

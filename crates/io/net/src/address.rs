@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 
-/// The transport of a direct connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Transport {
     Tcp,
@@ -13,7 +12,6 @@ pub(crate) enum Transport {
 }
 
 impl Transport {
-    /// The multiaddr of a socket of this transport.
     pub(crate) fn address(self, socket: SocketAddr) -> Multiaddr {
         let host = Multiaddr::from(socket.ip());
         match self {
@@ -23,7 +21,6 @@ impl Transport {
     }
 }
 
-/// The multiaddr of a TCP socket.
 pub fn tcp_address(socket: SocketAddr) -> Multiaddr {
     Transport::Tcp.address(socket)
 }
@@ -80,7 +77,6 @@ pub(crate) fn relay_of(address: &Multiaddr) -> Option<PeerId> {
     )
 }
 
-/// Whether the address is behind a relay.
 pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
@@ -129,7 +125,6 @@ const NOT_PUBLIC: [(Ipv4Addr, u32); 10] = [
     (Ipv4Addr::new(224, 0, 0, 0), 3),
 ];
 
-/// Returns true for a globally routable unicast address.
 pub fn is_public_ip(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => {

@@ -13,13 +13,10 @@ use crate::mapping::Mapping;
 pub struct AddressSnapshot {
     /// The public IPv4 address at which most peers and relays see this node.
     pub seen_at: Option<Ipv4Addr>,
-    /// The result of the port mapping request to the router.
     pub mapping: Mapping,
-    /// The addresses of every other node in the cluster.
     pub peers: BTreeMap<PeerIndex, PeerAddresses>,
 }
 
-/// One peer's known addresses, and the routes over which it is connected.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAddresses {
     /// The peer's announced and observed addresses, excluding loopback.
@@ -46,12 +43,10 @@ pub struct RendezvousPoint {
     pub is_public: bool,
 }
 
-/// The route that a connection to a peer takes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
     /// Straight to the peer, without a relay.
     Direct,
-    /// Relayed through another node of the cluster.
     Peer(PeerIndex),
     /// Relayed through an external relay, identified by its name in logs and metrics.
     Relay(String),

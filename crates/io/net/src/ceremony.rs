@@ -52,17 +52,14 @@ pub struct Config {
 }
 
 impl Config {
-    /// The codec for this ceremony's messages.
     pub fn codec(&self) -> Codec {
         let participants = self.host.peers.iter().map(|peer| peer.index);
         Codec::new(self.host.me, participants, (self.definition_hash, self.session), self.charon_version)
     }
 }
 
-/// An event that the ceremony's network reports to the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A peer joined or rejoined the ceremony.
     Joined(PeerIndex),
     /// A peer disconnected, possibly only briefly.
     Left(PeerIndex),
@@ -75,11 +72,8 @@ pub enum Event {
     },
     /// A key ceremony message from a peer, such as its secret shares for this node. It has not been decoded yet.
     Message(IncomingMessage),
-    /// A peer aborted the ceremony.
     GaveUp {
-        /// The peer that aborted the key ceremony.
         peer: PeerIndex,
-        /// The reason that the peer gave.
         why: String,
     },
     /// A peer is connected, but is running a different key ceremony (distributed key generation or resharing) or none. This node keeps
@@ -90,9 +84,7 @@ pub enum Event {
         /// Why the peer is not in this node's ceremony, as reported by the peer or determined by this node.
         why: String,
     },
-    /// A peer sent its nickname and version.
     Named {
-        /// The peer that sent its nickname and version.
         peer: PeerIndex,
         /// The nickname that the peer's operator chose. May be empty.
         nickname: String,

@@ -72,7 +72,6 @@ impl Class {
         }
     }
 
-    /// The name in logs and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Class::Consensus => "consensus",

@@ -17,7 +17,6 @@ use crate::subprotocol::Subprotocol;
 pub struct Config {
     /// The node's key, address and peers. The peers are all operators in the order of the lock.
     pub host: HostConfig,
-    /// The cluster's lock hash, which is sent to peers.
     pub lock_hash: [u8; 32],
     /// A hash that identifies the cluster's key shares. A node with a different hash belongs to another cluster, even if the operators are
     /// the same. Only the first validator's public key shares are hashed, so adding validators does not change the hash. The nodes
@@ -28,7 +27,6 @@ pub struct Config {
     pub validators: Vec<GroupKey>,
     /// The chain specification, whose forks and sizes determine the encodings.
     pub spec: Arc<Spec>,
-    /// What this node reports about itself in its peer information.
     pub about: NodeInfo,
 }
 
@@ -36,14 +34,12 @@ pub struct Config {
 pub struct HostConfig {
     /// The node's key: its libp2p identity, which also signs its consensus messages.
     pub key: NodeKey,
-    /// Our own index among the peers.
     pub me: PeerIndex,
     /// All operators, ourselves included, by ascending index.
     pub peers: Vec<PeerConfig>,
     /// The configured listen addresses. The host also listens on the QUIC variants of the non-loopback TCP addresses, and on both IPv4 and
     /// IPv6 if such an address is `0.0.0.0` or `::`. Port 0 lets the system choose. If empty, the host only dials out.
     pub listen: Vec<Multiaddr>,
-    /// The public addresses of this node, which it announces to peers.
     pub external: Vec<Multiaddr>,
     /// The P2P relays for peers that cannot connect directly.
     pub relays: RelayConfig,
@@ -90,7 +86,6 @@ pub(crate) enum Purpose {
     Visit,
 }
 
-/// The prefix of the protocol version that Phalanx sends in identify.
 const PROTOCOL_VERSION: &str = "phalanx/1/";
 
 impl Purpose {
@@ -146,20 +141,15 @@ pub(crate) fn announced_shares(protocol_version: &str) -> Option<[u8; 8]> {
     Some(u64::from_str_radix(digits, 16).unwrap_or(0).to_be_bytes())
 }
 
-/// One operator of the cluster.
 #[derive(Clone, Debug)]
 pub struct PeerConfig {
-    /// The operator's index in the cluster.
     pub index: PeerIndex,
-    /// The public key of the operator's node.
     pub public_key: NodePublicKey,
-    /// The node's addresses, from the configuration or its ENR.
     pub addresses: Vec<Multiaddr>,
     /// The name that the operator gave this peer. If `None`, a name is derived from its key.
     pub name: Option<String>,
 }
 
-/// Information about this node that is sent to its peers.
 #[derive(Clone, Debug, Default)]
 pub struct NodeInfo {
     /// The version of this program, without `v`.
@@ -168,7 +158,6 @@ pub struct NodeInfo {
     pub git_hash: String,
     /// The operator's name for this node; may be empty.
     pub nickname: String,
-    /// Whether this node requests blocks from builders.
     pub builder_api: bool,
     /// True if the operator has not set `builder_api`, so this node follows the cluster. The node then enables builders once more than half
     /// of all operators have explicitly enabled them.

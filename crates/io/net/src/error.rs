@@ -16,10 +16,8 @@ pub enum Error {
         /// The misnumbered peer's index. It should equal the peer's position in the configured peer list.
         found: PeerIndex,
     },
-    /// Two peers have the same index.
     #[error("two peers have the number {0}; each operator needs a unique number")]
     SameNumber(PeerIndex),
-    /// Two peers have the same key.
     #[error("peers {0} and {1} have the same node key; each operator needs its own")]
     SameKey(PeerIndex, PeerIndex),
     /// The node's key does not match its entry in the cluster's peer list.
@@ -30,20 +28,13 @@ pub enum Error {
     /// The host's `Limits` are unusable, for example because a stream limit is zero. The string states the rule that they break.
     #[error("limits: {0}")]
     Limits(&'static str),
-    /// Another program is already listening on the address.
     #[error("cannot listen on {address}: the port is in use; stop the other program or choose another port")]
     PortInUse {
         /// The listen address whose port is already in use.
         address: Multiaddr,
     },
-    /// Listening on the address failed.
     #[error("cannot listen on {address}: {reason}")]
-    Listen {
-        /// The address.
-        address: Multiaddr,
-        /// The operating system's error message.
-        reason: String,
-    },
+    Listen { address: Multiaddr, reason: String },
     /// A task such as a key ceremony could not start using the running node's connections. The string gives the reason, for example that
     /// the task's `Subprotocol` name is already in use.
     #[error("cannot open a channel to the peers: {0}")]

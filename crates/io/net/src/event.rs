@@ -21,12 +21,10 @@ use crate::fault::PeerFault;
 use crate::frame::BUDGET_UNIT;
 use crate::peer_map::PeerMap;
 
-/// An event that the network reports to the node.
 #[derive(Debug)]
 pub enum Event {
     /// A verified consensus message. Its signer may be a peer other than `from`.
     Consensus {
-        /// The peer that sent it.
         from: PeerIndex,
         /// The decoded QBFT message, whose signature has been verified.
         message: ConsensusMessage,
@@ -34,45 +32,37 @@ pub enum Event {
     /// A message of the fast protocol, which Phalanx nodes use among themselves instead of Charon's. The message has no signature. The
     /// libp2p connection authenticates its sender.
     Message {
-        /// The peer that sent `message`.
         from: PeerIndex,
         /// The decoded message, in the protocol that only Phalanx nodes use.
         message: PeerMessage,
     },
     /// Partial signatures from the peer's own key shares, not yet verified.
     Partials {
-        /// The peer that sent the partial signatures.
         from: PeerIndex,
         /// The peer's partial signatures for one duty, by validator. They are not verified yet.
         set: PartialSet,
     },
     /// A peer sent the builder registrations that it uses instead of those in the cluster lock. Their signatures are not verified yet.
     Registrations {
-        /// The peer that sent the registrations.
         from: PeerIndex,
         /// The signed validator registrations for builders. Their signatures are not verified yet.
         registrations: Vec<SignedValidatorRegistration>,
     },
-    /// A peer connected or reconnected.
     Connected(PeerIndex),
     /// The last connection to a peer closed.
     Disconnected(PeerIndex),
     /// A peer responded to this node's request for its version, cluster lock hash and status.
     PeerInfo {
-        /// The peer that sent `info`.
         peer: PeerIndex,
-        /// What the peer reports about itself.
         info: PeerInfo,
         /// The peer's clock minus ours, in nanoseconds.
         clock_offset_ns: i64,
-        /// The request's round-trip time.
         round_trip: Duration,
     },
     /// A peer sent unsolicited peer information, as it does when its ability to sign changes.
     PeerAnnouncement {
         /// The peer that sent this unsolicited update about itself.
         peer: PeerIndex,
-        /// What the peer reports about itself.
         info: PeerInfo,
     },
     /// A peer asks for the highest epochs and slot that this node has seen it sign, and is waiting for the response. The peer uses them to
@@ -83,12 +73,9 @@ pub enum Event {
         /// The peer's query. It may ask for *watermarks*: the highest attestation epochs and block slot that this node has seen the peer
         /// sign. It also has the ID of the sending process, so that this node can tell if the peer's node was started twice.
         query: WatermarkQuery,
-        /// The handle for sending this node's response to `query`.
         responder: WatermarkResponder,
     },
-    /// A peer violated a protocol.
     Fault {
-        /// The peer that violated the protocol.
         peer: PeerIndex,
         /// How the peer violated the protocol, for example by sending a malformed message.
         fault: PeerFault,
@@ -180,7 +167,6 @@ impl EventQueues {
     }
 }
 
-/// The receiving ends of the event queues, merged into one stream.
 pub(crate) struct EventReader(SelectAll<BoxStream<'static, Queued>>);
 
 fn events_of(mut queue: mpsc::Receiver<Queued>) -> BoxStream<'static, Queued> {

@@ -8,7 +8,6 @@ use crate::frame::FrameError;
 /// A protocol violation by a peer. It is reported to the node as an event.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerFault {
-    /// A stream carried an invalid frame.
     #[error("{}: {error}", .class.name())]
     Frame {
         /// The kind of message that the stream carried, such as consensus messages or partial signatures.
@@ -37,7 +36,6 @@ pub enum PeerFault {
         class: Class,
         /// The validator public key that the peer sent with the rejected partial signature. The key is truncated for display.
         entry: String,
-        /// Why the partial signature was rejected.
         reject: Reject,
     },
     /// Decoding panicked. This is a Phalanx bug that the peer's message triggered.

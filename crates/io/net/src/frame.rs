@@ -14,19 +14,13 @@ use zeroize::Zeroizing;
 pub enum FrameError {
     /// The frame is larger than its protocol allows. Its content was not read.
     #[error("a frame of {size} bytes exceeds the limit of {limit}")]
-    TooLarge {
-        /// The announced size.
-        size: u64,
-        /// The limit of the protocol.
-        limit: usize,
-    },
+    TooLarge { size: u64, limit: usize },
     /// The length prefix is not a valid varint.
     #[error("the frame length is not an unsigned varint")]
     BadLength,
     /// The stream ended before the frame was complete.
     #[error("the stream ended in the middle of a frame")]
     Incomplete,
-    /// Reading from the stream failed.
     #[error("stream error: {0}")]
     Io(#[source] io::Error),
 }
@@ -36,7 +30,6 @@ pub enum FrameError {
 pub(crate) struct Frame(Bytes);
 
 impl Frame {
-    /// Creates a frame by prefixing `message` with its length.
     pub(crate) fn new(message: &[u8]) -> Frame {
         let mut buffer = encode::usize_buffer();
         let length = encode::usize(message.len(), &mut buffer);

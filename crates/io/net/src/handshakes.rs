@@ -57,7 +57,6 @@ impl Source {
     }
 }
 
-/// The pending handshakes of all transports of a host.
 #[derive(Clone)]
 pub(crate) struct Handshakes(Arc<Mutex<Table>>);
 

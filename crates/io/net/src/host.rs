@@ -40,12 +40,10 @@ use crate::streams::Control;
 use crate::subprotocol::Carrier;
 use crate::ticket_lock::TicketLock;
 
-/// The recipients of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum To {
     /// Every peer but ourselves.
     All,
-    /// One peer.
     Peer(PeerIndex),
 }
 
@@ -253,14 +251,12 @@ impl Host {
         }
     }
 
-    /// Sets whether this node reports to its peers that it accepts blocks from builders.
     pub fn set_takes_builders(&self, takes_builders: bool) {
         self.0.local_info.update(|info| info.builder_api = takes_builders);
         self.0.local_info.show(self.0.peer_map.name(self.0.peer_map.me), &self.0.metrics);
         self.0.priorities.set_takes_builders(takes_builders);
     }
 
-    /// Sets whether this node reports to its peers that it has a backup of its key shares.
     pub fn set_backup(&self, has_backup: bool) {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
@@ -304,7 +300,6 @@ impl Host {
         self.0.peer_map.others().count() + 1
     }
 
-    /// The peers that are connected now.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.0.connected.borrow().keys().copied().collect()
     }
@@ -355,7 +350,6 @@ impl Host {
         Some(self.operator(self.0.peer_map.index(&identity.parse().ok()?)?))
     }
 
-    /// The codec for this cluster's messages.
     pub fn codec(&self) -> &Codec {
         &self.0.codec
     }
@@ -387,7 +381,6 @@ fn codec(config: &mut Config) -> Arc<Codec> {
     Arc::new(Codec::new(keys, Arc::clone(&config.spec)).with_validators(validators))
 }
 
-/// The state shared by the host's network tasks.
 struct TaskContext {
     peer_map: Arc<PeerMap>,
     codec: Arc<Codec>,
@@ -415,7 +408,6 @@ impl TaskContext {
         MessageReceiver::new(decoder, self.limits, self.local_info.clone(), Arc::clone(&self.priorities))
     }
 
-    /// Spawns the sending tasks for each peer, and returns the outboxes that they drain.
     fn start(&self, tasks: &TaskTracker) -> BTreeMap<(PeerIndex, Class), Arc<Outbox>> {
         let mut outboxes = BTreeMap::new();
         for peer in self.peer_map.others() {

@@ -75,12 +75,10 @@ pub struct Host {
     shutdown: CancellationToken,
 }
 
-/// A query received from a peer, which is waiting for the response.
 #[derive(Debug)]
 pub struct Query {
     /// The sender, as authenticated by the connection.
     pub from: PeerIndex,
-    /// The query's payload.
     pub bytes: Bytes,
     response: oneshot::Sender<Vec<u8>>,
 }

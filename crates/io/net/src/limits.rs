@@ -79,7 +79,6 @@ pub struct Limits {
     pub circuit_overlap: Duration,
     /// The age at which a relayed connection is replaced by a new one. Relays usually close them after an hour.
     pub circuit_renewal: Duration,
-    /// The interval between pings on a connection.
     pub ping_interval: Duration,
     /// The ping interval while the peer's messages already show that it is alive. These pings keep NAT mappings open and measure latency.
     pub quiet_ping_interval: Duration,

@@ -32,7 +32,6 @@ const ATTEMPT: Duration = Duration::from_secs(45);
 /// shutdown stops waiting for the forwarding to be removed.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The result of requesting a port mapping from the router.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Mapping {
     /// No request was sent, or no router responded.
@@ -40,9 +39,7 @@ pub enum Mapping {
     None,
     /// The local router forwards the node's P2P port, so the node can be reached at the router's public address.
     Open {
-        /// The router's public IP address.
         ip: Ipv4Addr,
-        /// The external TCP port.
         tcp: u16,
         /// The external UDP port for QUIC, if one is mapped.
         udp: Option<u16>,
@@ -51,7 +48,6 @@ pub enum Mapping {
     Translated(Ipv4Addr),
     /// The router reported no external address. Many routers do this instead of reporting a private one.
     NoAddress,
-    /// The router refused to map the port, for the given reason.
     Refused(String),
 }
 
@@ -154,7 +150,6 @@ impl PortMapping {
         self.state.borrow().clone()
     }
 
-    /// Returns a receiver that tracks the current state of the mapping.
     pub fn watch(&self) -> watch::Receiver<Mapping> {
         self.state.clone()
     }

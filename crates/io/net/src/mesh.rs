@@ -45,7 +45,6 @@ pub(crate) struct Mesh {
     pub(crate) peer_map: Arc<PeerMap>,
     /// A handle for opening outbound streams to connected peers.
     pub(crate) control: Control,
-    /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
     /// Send a peer's index here to have that peer dialled soon. Requests are ignored if this `Mesh` borrows a running node's connections,

@@ -240,7 +240,6 @@ impl Metrics {
         }
     }
 
-    /// Records a successful ping.
     pub(crate) fn pinged(&self, peer: &Peer, round_trip: Duration) {
         self.ping_success.get_or_create(peer).set(1);
         self.ping_seconds.get_or_create(peer).observe(round_trip.as_secs_f64());
@@ -269,7 +268,6 @@ impl Metrics {
         }
     }
 
-    /// Records a message that was sent to a peer.
     pub(crate) fn sent(&self, peer: &str, class: Class, bytes: usize, took: Duration) {
         let peer = peer.to_owned();
         let protocol = class.id();
@@ -279,7 +277,6 @@ impl Metrics {
         self.send_seconds.get_or_create(&sent).observe(took.as_secs_f64());
     }
 
-    /// Records a message that was received from a peer.
     pub(crate) fn received(&self, peer: &str, class: Class, bytes: usize) {
         let traffic = Traffic { peer: peer.to_owned(), protocol: class.id(), transport: "tcp" };
         self.received_bytes.get_or_create(&traffic).inc_by(bytes as u64);

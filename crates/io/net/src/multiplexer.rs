@@ -46,7 +46,6 @@ pub(crate) struct Connection<C> {
     yamux: yamux::Connection<Metered<C>>,
     share: Arc<Share>,
     backlog: VecDeque<Stream>,
-    /// The waker of the task that is waiting for an inbound stream.
     taker: Option<Waker>,
     /// Notifies the streams when this node closes the connection.
     closing: CancellationToken,

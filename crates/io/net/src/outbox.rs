@@ -14,14 +14,12 @@ use tokio::time::Instant;
 
 use crate::outgoing::Outgoing;
 
-/// A queued message and its expiry time.
 #[derive(Clone)]
 pub(crate) struct QueuedMessage {
     pub(crate) outgoing: Outgoing,
     pub(crate) expires: Instant,
 }
 
-/// How many messages were dropped, and why.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Dropped {
     /// The number of messages dropped because they had expired.

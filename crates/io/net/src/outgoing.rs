@@ -10,7 +10,6 @@ use wire::phalanx;
 use crate::class::Encoding;
 use crate::frame::Frame;
 
-/// The content of an outgoing message.
 pub(crate) enum Content {
     /// A QBFT consensus message, which refers to a proposed value by hash.
     ///

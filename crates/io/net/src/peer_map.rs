@@ -80,7 +80,6 @@ impl PeerMap {
         self.indices.get(id).copied()
     }
 
-    /// Records whether the peer reports running Phalanx.
     pub(crate) fn set_program(&self, peer: PeerIndex, is_phalanx: bool) {
         let mut others = self.other_programs.lock();
         if is_phalanx {
@@ -95,7 +94,6 @@ impl PeerMap {
         self.other_programs.lock().contains(&peer)
     }
 
-    /// Records a node's self-reported nickname.
     pub(crate) fn set_nickname(&self, peer: PeerIndex, nickname: &str) {
         self.nicknames.lock().insert(peer, nickname.to_owned());
     }

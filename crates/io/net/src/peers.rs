@@ -8,7 +8,6 @@ use cluster::{Enr, Operator, OperatorName};
 use error_help::{About, Explain, Explanation};
 use qbft::PeerIndex;
 
-/// The error for an invalid value in a peer-related flag.
 #[derive(Debug, thiserror::Error)]
 #[error("{flag}: {why}")]
 pub struct SettingError {
@@ -20,13 +19,10 @@ pub struct SettingError {
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct ListenError {
-    /// What the listener is for, such as `peers`.
     pub what: &'static str,
-    /// The flag that sets the address.
     pub flag: &'static str,
     /// The address that could not be bound.
     pub address: SocketAddr,
-    /// The system's error.
     pub cause: io::Error,
 }
 
@@ -51,7 +47,6 @@ impl Explain for ListenError {
 pub struct PeerAddress {
     /// The peer's operator index, starting at 0.
     pub peer: u8,
-    /// `host:port`, or a multiaddr.
     pub address: String,
 }
 
@@ -135,7 +130,6 @@ pub fn configured<'a>(
     Ok(peers)
 }
 
-/// Converts the TCP and UDP listen addresses to multiaddrs, using QUIC for UDP.
 pub fn listen(tcp: &[SocketAddr], udp: &[SocketAddr]) -> Vec<crate::Multiaddr> {
     let quic = udp.iter().map(|socket| crate::address::Transport::Quic.address(*socket));
     tcp.iter().copied().map(crate::tcp_address).chain(quic).collect()

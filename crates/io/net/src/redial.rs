@@ -93,7 +93,6 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         }
     }
 
-    /// When the next dial is due.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.absent.values().map(|absent| absent.due).min()
     }

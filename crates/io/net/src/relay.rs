@@ -16,13 +16,11 @@ use libp2p::{Multiaddr, PeerId};
 /// The relays that a host uses, and the TLS settings for looking up their addresses.
 #[derive(Clone, Default)]
 pub struct RelayConfig {
-    /// The relays that the operator configured.
     pub sources: Vec<RelaySource>,
     /// The TLS configuration for `https://` sources. Without it, they cannot be queried.
     pub tls: Option<rustls::ClientConfig>,
 }
 
-/// A relay's peer ID and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RelayInfo {
     pub(crate) id: PeerId,

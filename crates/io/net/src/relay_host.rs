@@ -27,21 +27,15 @@ use crate::multiplexer::{Quota, Yamux};
 use crate::peer_map::key_pair;
 use crate::relay::Contained;
 
-/// The configuration of a relay.
 pub struct RelayHostConfig {
-    /// The relay's identity key, which nodes verify.
     pub key: NodeKey,
-    /// Where to listen.
     pub listen: Vec<Multiaddr>,
     /// The relay's public addresses, if they differ from the listen addresses.
     pub external: Vec<Multiaddr>,
-    /// The relay's resource limits.
     pub limits: RelayLimits,
-    /// The version of this program.
     pub version: String,
 }
 
-/// The resource limits of a relay server.
 #[derive(Clone, Copy, Debug)]
 pub struct RelayLimits {
     /// Maximum number of connections in total.
@@ -143,7 +137,6 @@ impl RelayHost {
         self.addresses.clone()
     }
 
-    /// Closes all connections.
     pub async fn shutdown(mut self) {
         self.shutdown.cancel();
         if let Some(task) = self.task.take() {

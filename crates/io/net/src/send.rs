@@ -57,7 +57,6 @@ impl SendError {
         }
     }
 
-    /// Returns the `reason` label for the metric of lost messages.
     fn reason(&self) -> &'static str {
         match self {
             SendError::Unconfirmed => "unconfirmed",
@@ -81,7 +80,6 @@ pub(crate) struct PeerSender {
     pub(crate) write_order: TicketLock,
     pub(crate) control: Control,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Requests to dial a peer soon.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: CancellationToken,

@@ -102,7 +102,7 @@ impl SharedStream {
     }
 
     /// Returns the wire format for messages to this peer, which is negotiated when this stream is opened. Until then, returns the format of
-    /// Charon (Obol's distributed validator client), which every peer supports.
+    /// Charon, which every peer supports.
     pub(crate) fn encoding(&self) -> Encoding {
         self.encoding.unwrap_or(Encoding::Charon)
     }

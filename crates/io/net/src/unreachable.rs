@@ -37,7 +37,6 @@ struct Outage {
     warned_at: Option<Instant>,
 }
 
-/// Why a dial failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Cause {
     UnknownName(String),
@@ -73,7 +72,6 @@ impl Cause {
 }
 
 impl Outage {
-    /// When the next warning is due.
     fn due(&self) -> Instant {
         let is_misconfigured =
             !self.causes.is_empty() && self.causes.values().all(Cause::is_misconfiguration);
@@ -111,7 +109,6 @@ impl UnreachablePeers {
         outage.warned_at.map(|_| now - outage.since)
     }
 
-    /// Records why a dial to the peer failed, for the next warning.
     pub(crate) fn dial_failed(&mut self, peer: PeerIndex, error: &DialError) {
         let Some(outage) = self.0.get_mut(&peer) else { return };
         let causes: Vec<(Multiaddr, Cause)> = match error {
@@ -138,7 +135,6 @@ impl UnreachablePeers {
         }
     }
 
-    /// When the next warning is due.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.0.values().map(Outage::due).min()
     }

@@ -1,7 +1,5 @@
 //! Stubs for platforms that do not support the process sandbox, which needs Linux on x86-64 or arm64.
 
-#![allow(clippy::missing_errors_doc, reason = "the system lacks the means")]
-
 use std::io::{self, ErrorKind::Unsupported};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,6 @@
 /// What a confined process may do with one path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
-    /// Read the file, or list the directory.
     Read,
     /// The sandboxed process may create a directory at this path, and list its entries.
     Directory,

@@ -52,7 +52,6 @@ impl Assignment {
         self.holders.read().len()
     }
 
-    /// Whether any signer has the key share of this validator.
     pub fn has_share_of(&self, key: &GroupKey) -> bool {
         self.holders.read().contains_key(key)
     }

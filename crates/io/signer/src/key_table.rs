@@ -61,7 +61,6 @@ struct Decoded {
     message: Arc<(Root, HashedMessage)>,
 }
 
-/// The public keys of one validator.
 #[derive(Debug)]
 pub struct ValidatorKeys {
     /// The validator's public key as it appears on chain, as opposed to the public key of one share.
@@ -71,12 +70,10 @@ pub struct ValidatorKeys {
 }
 
 impl KeyTable {
-    /// The number of validators.
     pub fn validator_count(&self) -> usize {
         self.validators.len()
     }
 
-    /// Creates a table from keys that are already decoded.
     pub fn new(threshold: u8, validators: BTreeMap<GroupKey, ValidatorKeys>) -> KeyTable {
         let known = |keys| StoredKeys { shares: Vec::new(), decoded: OnceLock::from(Some(keys)) };
         let validators = validators.into_iter().map(|(group, keys)| (group, known(keys))).collect();
@@ -100,7 +97,6 @@ impl KeyTable {
         }
     }
 
-    /// Returns true if `validator` is the public key of one of the cluster's validators.
     pub fn has(&self, validator: &GroupKey) -> bool {
         self.validators.contains_key(validator)
     }

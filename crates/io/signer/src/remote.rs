@@ -141,7 +141,6 @@ impl RemoteSigner {
         self.take_listed(&self.list().await?)
     }
 
-    /// Fetches the public keys of all keys that the signer holds.
     pub(crate) async fn list(&self) -> Result<BTreeSet<PublicKeyBytes>, SignerError> {
         let signer = || self.connection.signer.clone();
         let response =

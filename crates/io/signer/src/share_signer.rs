@@ -22,7 +22,6 @@ const MOST_CAUSES: usize = 3;
 /// Where to look for a node's key shares: its keystores and its remote signers.
 #[derive(Clone, Debug, Default)]
 pub struct ShareSources {
-    /// The node's keystore directory.
     pub keystores: Option<PathBuf>,
     /// The passphrase for keystores that have no password of their own.
     pub passphrase: Option<Passphrase>,
@@ -108,7 +107,6 @@ impl ShareSigner {
         Ok(find(sources, lock, wanted).await?.0)
     }
 
-    /// Returns the index of the key shares that this signer uses.
     pub fn index(&self) -> ShareIndex {
         self.index
     }

@@ -31,7 +31,6 @@ type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 pub struct Signers {
     signers: Vec<WatchedSigner>,
     assignment: Arc<Assignment>,
-    /// The public key of each on-chain validator, by validator index.
     validators: RwLock<BTreeMap<ValidatorIndex, GroupKey>>,
 }
 
@@ -51,7 +50,6 @@ impl Signers {
         self.assignment.update(|position| self.signers[position].signer.validators());
     }
 
-    /// Sets the mapping from on-chain validator indices to public keys.
     pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, GroupKey>) {
         *self.validators.write() = validators;
     }

@@ -26,7 +26,6 @@ use crate::{json, passphrase, terminal};
 
 const PASSWORD_FLAG: &str = "--password-file";
 
-/// The result of `backup --json`.
 #[derive(Serialize)]
 struct BackedUp {
     file: String,
@@ -39,7 +38,6 @@ struct BackedUp {
     earnings: Carried,
 }
 
-/// The result of `restore --json`.
 #[derive(Serialize)]
 struct Restored {
     data_dir: String,
@@ -50,7 +48,6 @@ struct Restored {
     earnings: Carried,
 }
 
-/// Writes the backup of a node.
 pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<ExitCode> {
     let Backup { node, signing, .. } = arguments;
     // A pipe among the node's settings gave its passphrase once, and is not read again.
@@ -232,7 +229,6 @@ fn warn_of_expiry(backup: &backup::Backup) {
     }
 }
 
-/// Restores a node's data directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     let Restore { file, password_file, parcel: bundle, parcel_lock_file: bundle_lock_file, data_dir, .. } =
         arguments;

@@ -75,7 +75,6 @@ fn confinement(config: &node::Config) -> Confinement {
     }
 }
 
-/// Converts a node's configuration into the configuration of the checks.
 fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
     let builder_api = config.takes_builders();
     setup::check::Config {

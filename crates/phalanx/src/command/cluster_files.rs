@@ -21,7 +21,6 @@ use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Prints the content of a cluster file.
 pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
     let file = runtime()?
         .block_on(cluster_files::load_cluster_file(&source(arguments.source.as_ref(), &arguments.node)))?;

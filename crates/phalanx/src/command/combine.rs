@@ -21,7 +21,6 @@ use crate::arguments::Combine;
 use crate::errors::Help;
 use crate::{passphrase, signals, terminal};
 
-/// The secret shares of one validator.
 type Shares = BTreeMap<ShareIndex, SecretKey>;
 
 /// Enough for 10,000 validators of a cluster with 50 operators.
@@ -199,7 +198,6 @@ fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyh
         .collect()
 }
 
-/// Reconstructs one validator's key from a threshold of its shares, and checks the result against the lock.
 fn recover_key(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Result<SecretKey> {
     let key = validator.group_key;
     let threshold = usize::try_from(lock.definition.threshold)?;

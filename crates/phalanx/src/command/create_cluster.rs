@@ -24,7 +24,6 @@ use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
 use crate::{passphrase, signals, terminal};
 
-/// Creates the files of all nodes of a new cluster.
 pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     let network = network(&arguments.network, &arguments.testnet)?;
     arguments.testnet.require_genesis()?;
@@ -206,7 +205,6 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     Ok(history)
 }
 
-/// Prints a summary of the new cluster, and the next steps.
 fn print_result(
     arguments: &CreateCluster,
     cluster: &cluster::NewCluster,

@@ -14,7 +14,6 @@ use super::create_cluster::{network, now, randomness};
 use crate::arguments::CreateDkg;
 use crate::terminal;
 
-/// Writes the definition of a key ceremony.
 pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
     let path = arguments.output_dir.join(names::DEFINITION);
     if path.try_exists().with_context(|| format!("cannot access {}", path.display()))? {

@@ -18,12 +18,10 @@ pub(crate) use sign::sign;
 /// The maximum size of a partial deposits file, enough for 65,536 validators with a few deposits each.
 const MAX_BYTES: usize = 256 << 20;
 
-/// Deposits signed with one node's shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PartialDeposits {
     /// The 1-based index of the share that signed.
     share_index: u8,
-    /// The fork version that identifies the network.
     fork_version: Version,
     /// The deposits, each signed with the key share that `share_index` identifies.
     deposits: Vec<DepositData>,

@@ -17,7 +17,6 @@ use crate::command::deposit::advice::not_yet;
 use crate::environment::{runtime, start_log, terminal_log};
 use crate::terminal;
 
-/// Takes part in a key ceremony.
 pub(crate) fn run(arguments: Dkg) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
     let output = arguments.output_dir.clone();

@@ -144,7 +144,6 @@ fn one_each(flag: &str, given: &[eth::Address], validators: usize) -> anyhow::Re
     }
 }
 
-/// Returns the position in the lock of the operator with this ENR's key.
 fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
     let share = lock
         .share_index(&record.public_key)

@@ -9,14 +9,12 @@ use store::{directory, names};
 
 use crate::{arguments, terminal};
 
-/// Creates a node's identity key and prints its ENR.
 pub(crate) fn create(arguments: &arguments::Enr) -> anyhow::Result<ExitCode> {
     let key = create_key(&arguments.data_dir)?;
     terminal::say(&Enr::new(&key, None, None).to_string())?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Creates a node's identity key in its data directory.
 pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
     let path = data_dir.join(names::PRIVATE_KEY);
     if path.try_exists().with_context(|| format!("cannot access {}", path.display()))? {
@@ -33,7 +31,6 @@ pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
     Ok(key)
 }
 
-/// Prints a node's ENR.
 pub(crate) fn show(node: &arguments::NodeFiles) -> anyhow::Result<ExitCode> {
     let key = store::cluster_files::load_key(&node.private_key_file)?;
     let record = Enr::new(&key, None, None).to_string();

@@ -48,7 +48,6 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns each validator's latest valid registration, according to the node's files.
 pub(in crate::command) fn registrations_in_effect(
     node: &NodeFiles,
     lock: &cluster::Lock,
@@ -66,7 +65,6 @@ const MAX_BYTES: usize = 64 << 20;
 struct PartialRegistrations {
     /// The 1-based index of the share that signed.
     share_index: u8,
-    /// The fork version that identifies the network.
     fork_version: Version,
     /// The validator registrations, each with a partial signature by the validator's key share number `share_index`.
     registrations: Vec<SignedValidatorRegistration>,

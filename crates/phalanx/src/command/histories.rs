@@ -107,12 +107,10 @@ fn files(named: &[PathBuf]) -> Vec<PathBuf> {
     named.iter().flat_map(split).collect()
 }
 
-/// Formats the file names as a list for messages.
 pub(super) fn names(named: &[PathBuf]) -> String {
     files(named).iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Warns about conflicting signatures in a signing history.
 pub(super) fn warn_of(conflicts: &[Conflict]) {
     for conflict in conflicts {
         eprintln!("warning: {}: {}. Conflicting signatures may already exist", conflict.key, conflict.why);

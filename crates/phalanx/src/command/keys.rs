@@ -17,7 +17,6 @@ use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
 use crate::settings::Settings;
 use crate::{passphrase, signals, terminal};
 
-/// Runs a subcommand of `phalanx keys`.
 pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     match &keys {
         Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt), settings),

@@ -42,7 +42,6 @@ pub(super) fn warn_of(signer: &ShareSigner) {
     signer.warnings().iter().for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(warning)));
 }
 
-/// Writes this operator's file of partial signatures.
 pub(super) fn write(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     Ok(directory::replace_file(path, &json, 0o644)?)
@@ -53,7 +52,6 @@ pub(super) fn bytes(path: &Path, max_bytes: usize) -> anyhow::Result<Vec<u8>> {
     Ok(store::cluster_files::read("the file", path, "Check the path", max_bytes)?)
 }
 
-/// Reads the file at `path`, and parses all documents in it as `format`.
 pub(super) fn read<T: DeserializeOwned>(
     path: &Path,
     format: Format,

@@ -28,16 +28,13 @@ struct Filter {
     missed: bool,
 }
 
-/// The result of `phalanx replay --json`.
 #[derive(Serialize)]
 struct Replayed {
     steps: u64,
     unrecorded_inputs: u64,
     causes: Vec<Cause>,
     missed_blocks: Vec<MissedBlock>,
-    /// Whether the recordings have the slot of `--duty`.
     coverage: Option<Coverage>,
-    /// The steps of `--duty`.
     timeline: Vec<ShownStep>,
 }
 
@@ -140,7 +137,6 @@ fn confine(recordings: &[std::path::PathBuf], history: Option<&Path>) -> anyhow:
     Ok(())
 }
 
-/// Parses a duty in the form `SLOT/KIND`.
 fn duty(text: &str) -> anyhow::Result<Duty> {
     let (slot, kind) = text.split_once('/').unwrap_or((text, ""));
     let kinds: Vec<&str> = DutyKind::ALL.iter().map(|kind| kind.name()).collect();
@@ -197,7 +193,6 @@ impl ShownStep {
     }
 }
 
-/// Returns true if an output line mentions the duty.
 fn concerns(line: &str, duty: Duty) -> bool {
     let name = duty.to_string();
     line.match_indices(&name).any(|(at, _)| {

@@ -353,7 +353,6 @@ fn promises(report: &Report) -> Vec<String> {
     table("Builder|Promises|Broken|Unknown|Promised|Paid", 1, rows.collect(), Some("fees"))
 }
 
-/// Describes the data that is missing from the report's totals.
 fn missing_parts(report: &Report) -> Vec<String> {
     let late = report.history_begins.map(|time| {
         format!(

@@ -180,7 +180,6 @@ pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth
     Ok(Some(lock.lock_hash))
 }
 
-/// Builds a node's configuration from these arguments.
 pub(super) fn config(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,

@@ -73,7 +73,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Marks the data directory as previously run by Charon, Obol's distributed validator client.
+/// Marks the data directory as previously run by Charon.
 ///
 /// Charon keeps no signing history that could be imported, and may have signed in any slot so far. So at its next start, the node creates a
 /// slashing protection database that refuses to sign for any slot or epoch up to that start.
@@ -110,7 +110,6 @@ fn undeclared(file: &NodeFiles, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
     Ok(all.filter(|key| ledger.watermark(key).is_none()).collect())
 }
 
-/// Imports signing histories into the ledger.
 pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let files = [arguments.history.as_slice(), &arguments.signing_history].concat();
@@ -320,7 +319,6 @@ pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the content of the ledger.
 pub(crate) fn show(arguments: &SlashingShow) -> anyhow::Result<ExitCode> {
     let ledger = read(&arguments.node, Detail::Highest)?;
     let validators: Vec<(GroupKey, Watermark)> =

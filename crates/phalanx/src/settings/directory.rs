@@ -53,7 +53,6 @@ impl Settings {
         Ok(())
     }
 
-    /// Applies the sources that rank below the saved settings.
     pub(super) fn offer_last_sources(&mut self) -> anyhow::Result<()> {
         let start = self.start();
         for (path, entries) in self.migration.release(start, &mut self.warnings) {

@@ -23,14 +23,12 @@ const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "char
 /// File names that look like Phalanx config files but are never read. Finding one produces a warning.
 const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx.yml"];
 
-/// The maximum number of settings in one config file.
 const MAX_SETTINGS: usize = 1_000;
 
 /// The maximum number of broken lines that a command skips in one config file.
 const MAX_SKIPPED: usize = 32;
 
 impl Settings {
-    /// Reads the file of `--config-file`, or else those in the working directory.
     pub(super) fn read_files(&mut self) -> anyhow::Result<()> {
         if let Some(named) = self.path("config-file") {
             // The image names its file of defaults for every command. That must not hide the operator's files.
@@ -166,7 +164,6 @@ impl Settings {
         self.offer(settings)
     }
 
-    /// Returns the file's text and its settings.
     pub(super) fn parse_file(
         &mut self,
         origin: &Origin,

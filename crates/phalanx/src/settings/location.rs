@@ -22,7 +22,6 @@ const DEFAULT: &str = ".charon";
 
 pub(super) const CHOOSE: &str = "choose one with --data-dir";
 
-/// The node's data directory, and how it was found.
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     /// Where else to look for a private key or keystores. With `lock-file`, Charon still takes them from `.charon`.

@@ -10,11 +10,9 @@ use store::names;
 /// The node that the `lock-file` of a config file names.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Named {
-    /// The node in the file's own directory.
     Own,
     /// That node or another copy of it, another node of the same cluster, or a lock that is missing.
     Unclear,
-    /// Another node, or none.
     Other,
 }
 

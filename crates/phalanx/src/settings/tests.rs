@@ -27,7 +27,6 @@ pub(super) fn commands() -> Vec<(String, Command)> {
     below(&Arguments::command(), "")
 }
 
-/// All flags of this kind, each with its command and its name.
 fn flags(is_wanted: impl Fn(&Arg) -> bool) -> Vec<(String, String, Arg)> {
     let mut found = Vec::new();
     for (name, command) in commands() {

@@ -83,7 +83,7 @@ const NEEDS: [(&str, &str); 9] = [
 
 impl Settings {
     /// Returns the reason why the command ignores the flag `name`, or `None` if it is not an ignored flag. Such flags are accepted only for
-    /// compatibility with Charon, Obol's distributed validator client.
+    /// compatibility with Charon.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
         let table = if self.is_one_of(&["create dkg"]) {
             IGNORED_BY_DKG

@@ -17,7 +17,6 @@ use crate::web::{HttpResponse, serve};
 
 const SECRET: &str = "Hunter2";
 
-/// A receiver that keeps the bodies of its requests.
 struct Inbox {
     url: String,
     bodies: Arc<Mutex<Vec<String>>>,

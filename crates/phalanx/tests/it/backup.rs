@@ -9,7 +9,6 @@ use crate::run_ends::free_address;
 
 const PASSPHRASE: &str = "a sample, and no secret\n";
 
-/// Runs a command in this directory, with the passphrase.
 fn with_passphrase(directory: &Path, words: &[&str], passphrase: &str) -> Said {
     let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(file.path(), passphrase).expect("written");

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 /// Hoodi's genesis fork version, the network of the test clusters.
 pub(crate) const HOODI: Version = Version([0x10, 0, 0x09, 0x10]);
 
-/// The genesis validators root of the mock's chain, Hoodi.
 pub(crate) const GENESIS_VALIDATORS_ROOT: Root = Root([
     0x21, 0x2f, 0x13, 0xfc, 0x4d, 0xf0, 0x78, 0xb6, 0xcb, 0x7d, 0xb2, 0x28, 0xf1, 0xc8, 0x30, 0x75, 0x66,
     0xdc, 0xec, 0xf9, 0x00, 0x86, 0x74, 0x01, 0xa9, 0x20, 0x23, 0xd7, 0xba, 0x99, 0xcb, 0x5f,
@@ -26,7 +25,6 @@ pub(crate) const BEHIND: &str = "/behind";
 /// With this after its URL, a mock is behind a proxy that takes requests of up to 1 MiB.
 pub(crate) const LIMITED: &str = "/limited";
 
-/// The state of a mock.
 struct World {
     genesis: Genesis,
     validators: Vec<Value>,
@@ -36,7 +34,6 @@ struct World {
     reported: ReportedSpec,
 }
 
-/// The configuration that a mock reports in place of Hoodi's.
 type ReportedSpec = Arc<Mutex<Option<Spec>>>;
 
 /// Hoodi's configuration. Nodes refuse a beacon node of Hoodi that has another.
@@ -44,13 +41,11 @@ pub(crate) fn hoodi() -> Spec {
     store::chain_file::built_in(HOODI).expect("it is built in").spec
 }
 
-/// The running slot of Hoodi.
 fn current_slot() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
     (now - hoodi().genesis.genesis_time) / 12
 }
 
-/// The running epoch of Hoodi.
 pub(crate) fn current_epoch() -> u64 {
     current_slot() / 32
 }
@@ -69,12 +64,10 @@ pub(crate) fn start_with(fork_version: Version, validators: Vec<String>) -> (Str
     (serve_all(fork_version, validators, None, Arc::clone(&exits), Arc::default()), exits)
 }
 
-/// Starts a mock whose chain has these validators.
 pub(crate) fn start_of(fork_version: Version, validators: Vec<Value>) -> String {
     serve_all(fork_version, validators, None, Arc::default(), Arc::default())
 }
 
-/// Starts a mock of Hoodi with these validators and this queue of deposits.
 pub(crate) fn start_with_queue(validators: Vec<Value>, queue: Vec<Value>) -> String {
     serve_all(HOODI, validators, Some(queue), Arc::default(), Arc::default())
 }

@@ -48,7 +48,6 @@ fn is_killed(call: &str, at: usize) -> bool {
     is_killed
 }
 
-/// Runs the command and kills it when it enters this call.
 fn killed(command: &Command, call: &str, at: usize) -> ExitStatus {
     let mut strace = Command::new("strace");
     strace.args(["-f", "-o", "/dev/null", "-e", &format!("trace={call}")]);

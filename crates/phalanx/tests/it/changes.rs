@@ -26,7 +26,6 @@ use tempfile::TempDir;
 use crate::beacon_node::{HOODI, current_epoch, start_with};
 use crate::program::{Said, create, finish, keys, phalanx};
 
-/// The cluster's address and another one, with their checksums.
 const OLD: &str = "0x00000000219ab540356cBB839Cbe05303d7705Fa";
 const NEW: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 

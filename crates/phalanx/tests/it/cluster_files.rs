@@ -12,7 +12,6 @@ use crate::create_dkg::{create_dkg, key, records};
 use crate::program::{Said, json as read_json, node_directory, run};
 use crate::web::{HttpResponse, serve};
 
-/// The chain id of Hoodi.
 const CHAIN_ID: u64 = 560_048;
 /// The creator's wallet; those of the operators are 11 to 14.
 const CREATOR: u8 = 10;
@@ -21,7 +20,6 @@ fn wallet(number: u8) -> Address {
     key(number).public_key().address()
 }
 
-/// A definition that five wallets have to sign.
 struct Scene {
     place: TempDir,
 }
@@ -157,7 +155,6 @@ fn edited_and_different_definitions_are_not_signed() {
     scene.sign(&node.path().join("cluster-lock.json"), &key(11)).refused(&["it is a cluster lock"]);
 }
 
-/// An execution node with a contract at this address that accepts all signatures of two owners.
 pub(crate) fn execution_node(contract: Address) -> String {
     serve(move |prompt| {
         let prompt: Value = serde_json::from_str(prompt).expect("JSON-RPC");

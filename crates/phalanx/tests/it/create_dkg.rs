@@ -9,12 +9,10 @@ use eth::Address;
 use crate::program::{ADDRESS, Said, json, run};
 use crate::web::{HttpResponse, serve};
 
-/// A well-known test key.
 pub(crate) fn key(number: u8) -> NodeKey {
     NodeKey::from_bytes(&[number; 32]).expect("a key")
 }
 
-/// The node records of four operators.
 pub(crate) fn records() -> String {
     let records = (1..=4).map(|number| Enr::new(&key(number), None, None).to_string());
     records.collect::<Vec<_>>().join(",")
@@ -37,7 +35,6 @@ pub(crate) fn create_dkg(place: &Path, records: &str, more: &[&str]) -> Said {
     run(arguments)
 }
 
-/// The definition that was written.
 fn definition(place: &Path) -> Definition {
     let text = fs::read(place.join("cluster-definition.json")).expect("it was written");
     Definition::parse(&text).expect("a definition")

@@ -25,7 +25,6 @@ fn node() -> ((Running, TempDir), String) {
     ((running, place), address)
 }
 
-/// Sends an HTTP request and returns the lines of the response.
 fn send_request(address: &str, request: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
     let mut stream = TcpStream::connect(address).expect("the node listens");
     stream.set_read_timeout(Some(step_limit())).expect("a timeout");

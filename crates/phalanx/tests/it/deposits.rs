@@ -49,7 +49,6 @@ impl Scene {
     }
 }
 
-/// Whether the entry for the launchpad is signed with the validator's key.
 fn is_good(entry: &Value) -> bool {
     fn bytes<const N: usize>(entry: &Value, field: &str) -> [u8; N] {
         const_hex::decode_to_array(entry[field].as_str().expect("text")).expect("hex")
@@ -169,7 +168,6 @@ fn invalid_options_are_refused_and_nothing_is_overwritten() {
     assert_eq!(scene.sign(1, &[]).code, Some(2), "which validators must be said");
 }
 
-/// Checks the files with the launchpad's own tool.
 #[test]
 #[ignore = "needs the launchpad's deposit tool"]
 fn the_deposit_tool_accepts_the_files() {

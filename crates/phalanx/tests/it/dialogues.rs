@@ -34,7 +34,6 @@ fn fits(quoted: &str, line: &str) -> bool {
     quoted.split('…').map(shape).all(|part| rest.split_once(&part).map(|(_, after)| rest = after).is_some())
 }
 
-/// Compares the page's block that begins with this command with what the command has shown.
 #[track_caller]
 pub(crate) fn assert_dialogue(name: &str, command: &str, shown: &str) {
     let (page, begin) = (document(name), format!("```console\n$ {command}\n"));
@@ -112,7 +111,6 @@ fn banner(change: impl FnOnce(&mut Facts)) -> Banner {
     Banner::of(&status)
 }
 
-/// A banner for each state that the troubleshooting page covers.
 fn banners() -> Vec<Banner> {
     fn disconnect(facts: &mut Facts, peers: usize) {
         facts.nodes[1..=peers].iter_mut().for_each(|node| node.is_connected = false);

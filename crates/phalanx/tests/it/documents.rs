@@ -11,7 +11,6 @@ pub(crate) fn book() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
 }
 
-/// The names of the pages in a directory of the book.
 fn pages(directory: &str) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(book().join(directory)).expect("a directory");
     let names = entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned());
@@ -23,27 +22,23 @@ fn guides() -> impl Iterator<Item = String> {
     pages("operate").filter(|name| name != "flags.md")
 }
 
-/// A guide's text.
 pub(crate) fn document(name: &str) -> String {
     let path = book().join("operate").join(name);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The table of metrics.
 pub(crate) fn metrics_table() -> String {
     let text = document("monitoring.md");
     let (_, table) = text.split_once("\n## Metrics\n").expect("the page has that section");
     table.split("\n### ").next().unwrap_or(table).to_owned()
 }
 
-/// The lines of a page's `sh` blocks.
 pub(crate) fn block_lines(page: &str) -> Vec<String> {
     let page = page.replace("\\\n", " ");
     let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }
 
-/// The arguments of each `phalanx` command in those blocks.
 fn commands(page: &str) -> Vec<String> {
     block_lines(page).iter().filter_map(|line| arguments(line)).collect()
 }

@@ -131,7 +131,6 @@ fn the_log_goes_to_a_file_in_the_format_that_was_requested() {
     }
 }
 
-/// `phalanx config check` in a directory with these files.
 fn config_check(files: &[(&str, &str)], arguments: &[&str]) -> Command {
     let place = tempfile::tempdir().expect("a directory").keep();
     for (name, text) in files {

@@ -41,7 +41,6 @@ impl Scene {
         self.place.path().join("exits")
     }
 
-    /// An operator signs into the common directory.
     fn sign(&self, node: usize, more: &[&str]) -> Said {
         let keystores = self.cluster.join(format!("node{node}/validator_keys"));
         let keystores = format!("--validator-keys-dir={}", keystores.display());
@@ -65,7 +64,6 @@ impl Scene {
     }
 }
 
-/// Whether the exit is signed with the validator's key, in the domain of Capella.
 fn is_good(scene: &Scene, exit: &Value, validator: usize) -> bool {
     let exit: SignedVoluntaryExit = serde_json::from_value(exit.clone()).expect("an exit");
     let key: PublicKeyBytes = scene.validators[validator].parse().expect("a key");

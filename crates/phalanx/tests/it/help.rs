@@ -2,7 +2,6 @@
 
 use crate::program::{phalanx, run};
 
-/// The commands with their arguments.
 pub(crate) const COMMANDS: [&[&str]; 70] = [
     &["backup"],
     &["restore"],
@@ -76,7 +75,6 @@ pub(crate) const COMMANDS: [&[&str]; 70] = [
     &["version"],
 ];
 
-/// The long flags that a command's help lists.
 pub(crate) fn flags(command: &[&str]) -> Vec<String> {
     let said = run(command.iter().chain(&["--help"])).well();
     let names = said.stdout.lines().filter_map(|line| {

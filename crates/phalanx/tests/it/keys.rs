@@ -24,7 +24,6 @@ fn keys(place: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// The number of files of a directory whose keystores open like this.
 fn files_that_open(directory: &Path, passphrase: Option<&str>) -> usize {
     let passphrase = passphrase.map(|text| Passphrase::new(text.to_owned()));
     assert_eq!(custody::load_directory_with(directory, passphrase.as_ref()).expect("they open").len(), 1);
@@ -80,7 +79,6 @@ fn keystores_get_a_passphrase_from_a_file_and_open_with_a_credential() {
     assert_eq!(fs::read_dir(of_node(&cluster)).expect("a directory").count(), 1);
 }
 
-/// A program on a terminal of its own.
 struct AtTerminal {
     child: Child,
     terminal: File,

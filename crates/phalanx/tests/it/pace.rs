@@ -29,7 +29,6 @@ pub(crate) fn choose_slot_ms(reference_ms: u64) -> u64 {
     pace.slot_ms
 }
 
-/// How long this test waits for one step.
 pub(crate) fn step_limit() -> Duration {
     HANG + SLOTS_OF_A_STEP * SLOT.get()
 }

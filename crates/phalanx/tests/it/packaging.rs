@@ -10,7 +10,6 @@ use crate::documents::metrics_table;
 use crate::help::{COMMANDS, flags};
 use crate::program::run;
 
-/// Labels that every series has, or that Prometheus adds.
 const LABELS_OF_ALL: [&str; 8] =
     ["cluster_hash", "cluster_name", "cluster_network", "cluster_peer", "nickname", "instance", "job", "le"];
 
@@ -245,7 +244,6 @@ fn series() -> BTreeMap<String, BTreeSet<String>> {
     .collect()
 }
 
-/// Asserts that the query names metrics, all of which exist, and that one of them has each label.
 fn check(query: &str, labels: &[&str], known: &BTreeMap<String, BTreeSet<String>>) {
     let is_metric = |word: &&str| {
         let starts = ["app_", "cluster_", "core_", "p2p_", "phalanx_"];

@@ -37,12 +37,10 @@ pub(crate) fn limit_life(command: &mut Command) {
     }
 }
 
-/// The variables of a command, for a program that starts it.
 pub(crate) fn variables(command: &Command) -> impl Iterator<Item = (&OsStr, &OsStr)> {
     command.get_envs().filter_map(|(name, value)| Some((name, value?)))
 }
 
-/// The output of a finished run.
 pub(crate) struct Said {
     pub(crate) code: Option<i32>,
     pub(crate) stdout: String,
@@ -57,7 +55,6 @@ impl From<Output> for Said {
 }
 
 impl Said {
-    /// Asserts that the run succeeded.
     #[track_caller]
     pub(crate) fn well(self) -> Said {
         assert_eq!(self.code, Some(0), "{}", self.stderr);
@@ -93,12 +90,10 @@ impl Said {
     }
 }
 
-/// Runs the program to its end.
 pub(crate) fn run<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Said {
     phalanx().args(arguments).output().expect("the program starts").into()
 }
 
-/// The arguments of `create cluster` for four nodes on hoodi.
 pub(crate) fn create_arguments(directory: &Path) -> Vec<String> {
     let mut arguments = vec!["create".to_owned(), "cluster".to_owned(), "--cluster-dir".to_owned()];
     arguments.push(directory.display().to_string());
@@ -125,7 +120,6 @@ pub(crate) fn node_directory() -> TempDir {
     copy(&cluster.join("node0"))
 }
 
-/// The directory of a node of another cluster.
 pub(crate) fn foreign_directory() -> TempDir {
     static CLUSTER: OnceLock<(TempDir, PathBuf)> = OnceLock::new();
     let (_, cluster) = CLUSTER.get_or_init(|| create(&[]));
@@ -143,7 +137,6 @@ fn copy(from: &Path) -> TempDir {
     place
 }
 
-/// A JSON file.
 pub(crate) fn json(path: &Path) -> Value {
     serde_json::from_slice(&fs::read(path).expect("the file is there")).expect("it is JSON")
 }
@@ -157,7 +150,6 @@ pub(crate) fn keys(directory: &Path, validator: usize) -> (String, Vec<String>) 
     (text(&validator["distributed_public_key"]), shares)
 }
 
-/// A running node.
 pub(crate) struct Running {
     child: Child,
     lines: Receiver<String>,
@@ -186,13 +178,11 @@ impl Running {
         Running { child, lines, output: Vec::new() }
     }
 
-    /// Waits for a line that contains this text.
     #[track_caller]
     pub(crate) fn wait_for(&mut self, part: &str) -> String {
         self.wait_for_any(&[part])
     }
 
-    /// Waits for a line that contains one of these texts.
     #[track_caller]
     pub(crate) fn wait_for_any(&mut self, parts: &[&str]) -> String {
         let until = Instant::now() + step_limit();
@@ -210,7 +200,6 @@ impl Running {
         }
     }
 
-    /// The id of the process.
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
@@ -256,7 +245,6 @@ impl Drop for Running {
     }
 }
 
-/// A `phalanx run` in that directory, with free ports.
 pub(crate) fn run_in(directory: &Path, beacon_node: &str) -> Command {
     let mut command = phalanx();
     let file = |name: &str| directory.join(name).display().to_string();
@@ -270,12 +258,10 @@ pub(crate) fn run_in(directory: &Path, beacon_node: &str) -> Command {
     command
 }
 
-/// Runs a command that ends by itself.
 pub(crate) fn finish(command: &mut Command) -> Said {
     command.output().expect("the program starts").into()
 }
 
-/// The program with a ledger command for that directory.
 pub(crate) fn slashing(directory: &Path, arguments: &[&str]) -> Said {
     let lock = directory.join("cluster-lock.json").display().to_string();
     finish(phalanx().arg("slashing").args(arguments).args(["--lock-file", &lock]))

@@ -38,7 +38,6 @@ impl Chain {
         run(["rehearsal"].iter().chain(words).chain(&["--address", &self.1]))
     }
 
-    /// Has the next block slash the validator.
     pub(crate) fn slash(&self, index: &str) {
         let mut stream = std::net::TcpStream::connect(&self.1).expect("the chain runs");
         let headers = format!("Host: chain\r\nContent-Length: {}\r\nConnection: close", index.len() + 2);

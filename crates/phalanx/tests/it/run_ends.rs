@@ -11,12 +11,10 @@ use crate::beacon_node::{self, HOODI};
 use crate::documents::metrics_table;
 use crate::program::{Running, Said, node_directory, phalanx, run_in};
 
-/// A port that was free a moment ago.
 pub(crate) fn free_address() -> String {
     devnet::run::ports::free(1).expect("a free port")[0].to_string()
 }
 
-/// Status code and body of a GET.
 pub(crate) fn get(address: &str, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).expect("somebody listens");
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

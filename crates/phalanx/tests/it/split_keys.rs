@@ -22,7 +22,6 @@ fn pubkey(number: u8) -> String {
     bytes.iter().fold("0x".to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
-/// A directory with keystores of two keys.
 fn keystores() -> TempDir {
     let place = tempfile::tempdir().expect("a temporary directory");
     fs::create_dir(place.path().join("keys")).expect("a directory");

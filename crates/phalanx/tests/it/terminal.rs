@@ -31,7 +31,6 @@ pub(crate) fn start(mut command: Command) -> (Child, File) {
     (command.spawn().expect("the program starts"), kept)
 }
 
-/// Reads the screen up to these words.
 pub(crate) fn read_until(terminal: &mut File, words: &str) -> String {
     let (mut screen, mut byte) = (Vec::new(), [0]);
     while !screen.ends_with(words.as_bytes()) {

@@ -9,7 +9,6 @@ use crate::program::{Running, create, finish, node_directory, phalanx, run_in};
 
 const USER: u32 = 1234;
 
-/// All that the command prints.
 fn printed(node: &Path, words: &str) -> String {
     let said = finish(phalanx().current_dir(node).args(words.split(' ')));
     said.stdout + &said.stderr

@@ -83,7 +83,6 @@ impl Machines {
 /// The last line of what the first operator reads with the invitations.
 const INSTRUCTION: &str = "  phalanx up --beacon-node http://…";
 
-/// Waits for a file, and returns its text.
 fn written(path: &Path, is_complete: impl Fn(&str) -> bool) -> String {
     let until = Instant::now() + step_limit();
     loop {
@@ -317,7 +316,6 @@ fn corrected_params_and_newer_invitations_count_until_somebody_relies_on_the_ear
 }
 
 impl Machines {
-    /// Makes a cluster in this directory whose nodes listen on the machines' ports.
     fn create(&self, directory: &Path, validators: usize) {
         let addresses: Vec<String> = self.ports[..4].iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let mut create = crate::program::create_arguments(directory);
@@ -329,7 +327,6 @@ impl Machines {
         assert!(said.contains("Do not deposit yet") && said.to_lowercase().contains(ADDRESS), "{said}");
     }
 
-    /// `phalanx backup` of a machine into this directory.
     fn back_up(&self, machine: usize, into: &Path) -> Said {
         let passphrase = self.place.path().join("passphrase");
         fs::write(&passphrase, "a sample, and no secret").expect("written");

@@ -9,7 +9,6 @@ use crate::beacon_node::{BEHIND, start_with_queue, validator};
 use crate::program::{ADDRESS, Running, Said, create, keys, phalanx, run};
 use crate::web::{HttpResponse, serve};
 
-/// [`ADDRESS`] as it is shown.
 const OWNER: &str = "0x00000000219ab540356cBB839Cbe05303d7705Fa";
 
 /// A cluster with the validators 1000, which compounds, 1001, and one without a deposit.

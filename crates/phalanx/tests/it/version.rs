@@ -50,14 +50,12 @@ fn commit(root: &Path) -> String {
     git(root, "rev-parse HEAD")[..7].to_owned()
 }
 
-/// Makes the package's directory in the sources with this root.
 fn package(root: &Path) -> PathBuf {
     let package = root.join("crates/phalanx");
     fs::create_dir_all(&package).expect("made");
     package
 }
 
-/// The path, and everything below it.
 fn all_in(path: PathBuf) -> Vec<PathBuf> {
     let entries = fs::read_dir(&path).into_iter().flatten().flatten();
     entries.flat_map(|entry| all_in(entry.path())).chain([path]).collect()

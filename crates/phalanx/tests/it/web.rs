@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
-/// A canned HTTP response.
 pub(crate) struct HttpResponse {
     pub(crate) status: &'static str,
     pub(crate) headers: String,

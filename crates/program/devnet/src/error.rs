@@ -8,7 +8,6 @@ use url::Url;
 /// An error that prevents a devnet, or the local test cluster of `phalanx rehearsal`, from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The options contradict each other or have impossible values.
     #[error("{0}")]
     Options(String),
     /// The Beacon API cannot listen on its address.
@@ -16,7 +15,6 @@ pub enum Error {
     Listen {
         /// The address that could not be bound.
         address: SocketAddr,
-        /// The underlying I/O error.
         why: std::io::Error,
     },
     /// The embedded chain cannot start.
@@ -24,12 +22,7 @@ pub enum Error {
     Chain(#[from] mockchain::Error),
     /// A file or directory of the devnet cannot be used.
     #[error("{path}: {why}")]
-    File {
-        /// The path of the file or directory.
-        path: PathBuf,
-        /// The underlying I/O error.
-        why: std::io::Error,
-    },
+    File { path: PathBuf, why: std::io::Error },
     /// The cluster cannot be created.
     #[error(transparent)]
     Cluster(#[from] cluster::Error),
@@ -38,23 +31,13 @@ pub enum Error {
     Files(#[from] store::Error),
     /// A node's executable cannot be started.
     #[error("cannot start {program}: {why}")]
-    Spawn {
-        /// The path of the executable.
-        program: PathBuf,
-        /// The underlying I/O error.
-        why: std::io::Error,
-    },
+    Spawn { program: PathBuf, why: std::io::Error },
     /// A node was not ready in time, or exited. Its log has the reason.
     #[error("{0}")]
     NotReady(String),
     /// The external beacon node did not respond, or its response was invalid.
     #[error("beacon node {}: {why}", https::web::shown(url))]
-    BeaconNode {
-        /// The beacon node's URL.
-        url: Url,
-        /// Why the request failed.
-        why: String,
-    },
+    BeaconNode { url: Url, why: String },
     /// The local test chain of `phalanx rehearsal` did not respond, or rejected a request.
     #[error("{0}")]
     Rehearsal(String),

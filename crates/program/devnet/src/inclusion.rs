@@ -22,15 +22,12 @@ pub struct Inclusion {
     exits: BTreeSet<ValidatorIndex>,
 }
 
-/// A duty that a block is expected to include, and whether one did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedDuty {
-    /// The validator that has the duty.
     pub validator: ValidatorIndex,
     /// For an attestation, the index of the validator's committee. For a sync committee signature, the validator's position within that
     /// committee. For a block proposal, 0.
     pub position: u64,
-    /// Whether a block has included the duty.
     pub is_included: bool,
 }
 
@@ -46,7 +43,6 @@ impl Inclusion {
         }
     }
 
-    /// Whether the duties of an epoch are known.
     pub fn has_duties(&self, epoch: Epoch) -> bool {
         self.duties.contains_key(&epoch)
     }
@@ -56,7 +52,6 @@ impl Inclusion {
         self.duties.insert(Epoch(duties.epoch), duties);
     }
 
-    /// Adds a block, and records the attestations and exits that it includes.
     pub fn add_block(&mut self, block: Block) {
         for attestation in block.attestations() {
             let slot = attestation.slot();
@@ -89,7 +84,6 @@ impl Inclusion {
         Some(ExpectedDuty { validator, position: 0, is_included })
     }
 
-    /// Returns the slot's attester duties.
     pub fn attesters(&self, slot: Slot) -> impl Iterator<Item = ExpectedDuty> {
         let committees =
             self.duties.get(&self.epoch_of(slot)).into_iter().flat_map(|duties| &duties.committees);
@@ -135,7 +129,6 @@ impl Inclusion {
         Some(next.bid()?.parent_block_hash == promised)
     }
 
-    /// Whether a block includes a validator's exit.
     pub fn has_exit(&self, validator: ValidatorIndex) -> bool {
         self.exits.contains(&validator)
     }

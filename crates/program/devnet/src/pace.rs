@@ -45,7 +45,6 @@ const LONGEST_SLOT_MS: u64 = 24_000;
 /// The slot duration chosen for a cluster on this machine. `Display` prints one line for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// The duration of a slot, in milliseconds.
     pub slot_ms: u64,
     /// The measured rate of signatures created and verified per second, under the machine's current load.
     rate: u64,

@@ -41,7 +41,6 @@ pub struct SigningServer {
     server: JoinHandle<()>,
 }
 
-/// Faults to inject into the mock remote signer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SignerFaults {
     /// A delay before each signature.
@@ -58,9 +57,7 @@ pub struct SignerFaults {
 /// Counts of signed and rejected requests for one request type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The number of requests that were signed.
     pub signed: u64,
-    /// The number of requests that were rejected.
     pub refused: u64,
 }
 
@@ -114,12 +111,10 @@ impl SigningServer {
         Ok(SigningServer { shared, url, server })
     }
 
-    /// Returns the signer's base URL.
     pub fn url(&self) -> Url {
         self.url.clone()
     }
 
-    /// Replaces the set of injected faults.
     pub fn set_faults(&self, faults: SignerFaults) {
         self.shared.state().faults = faults;
     }

@@ -100,7 +100,6 @@ pub async fn run(
     }
 }
 
-/// A running cluster.
 struct Run {
     spec: Spec,
     clock: Clock,

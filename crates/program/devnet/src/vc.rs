@@ -61,10 +61,8 @@ use self::node::HttpNode;
 /// The delay before retrying a startup request or reopening the event stream.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The configuration of a validator client.
 #[derive(Debug)]
 pub struct ValidatorClientConfig {
-    /// The URL of the node's validator API.
     pub node: Url,
     /// The signing keys: one key share per validator, or the validators' full secret keys.
     pub shares: Vec<SecretKey>,
@@ -76,9 +74,7 @@ pub struct ValidatorClientConfig {
     /// Whether the client accepts blocks from builders. If true, the client sends builder registrations, signs the authorisations for bid
     /// requests, and requests blocks with a non-zero builder boost factor.
     pub builder: bool,
-    /// The fee recipient that the client sends to the node.
     pub fee_recipient: Address,
-    /// The shared log of the data that the client was given to sign.
     pub unsigned_data: Arc<UnsignedDataLog>,
     /// The clock to use. Defaults to the system clock.
     pub clock: Option<Clock>,
@@ -127,7 +123,6 @@ impl ValidatorClient {
         exiting::exit(session, VoluntaryExit { epoch, validator_index: validator }).await
     }
 
-    /// Stops the client and waits for its task to finish.
     pub async fn stop(mut self) {
         self.ended.cancel();
         // After a panic the client has ended.

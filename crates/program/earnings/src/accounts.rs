@@ -29,7 +29,6 @@ const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
 /// epoch: its blocks pay their proposers and the sync committee, and the transition at its end pays for the previous epoch's attestations.
 #[derive(Clone, Debug, Default)]
 pub struct Payments {
-    /// The epoch in which the rewards were paid.
     pub epoch: Epoch,
     /// The root of the latest block at the end of `epoch`. It identifies the branch on which that epoch's rewards were paid, so any reorg
     /// that changes them also changes this root.
@@ -44,12 +43,9 @@ pub struct Payments {
     pub attestations: Option<AttestationRewards>,
 }
 
-/// A canonical block and the consensus rewards that it pays.
 #[derive(Clone, Debug, Default)]
 pub struct PaidBlock {
-    /// The block root.
     pub root: Root,
-    /// The block's proposer.
     pub proposer: ValidatorIndex,
     /// The proposer's reward in Gwei, if known.
     pub reward: Option<i64>,
@@ -91,10 +87,8 @@ impl Payments {
     }
 }
 
-/// The cluster's validators on the chain.
 pub type Validators = BTreeMap<ValidatorIndex, Validator>;
 
-/// Returns the validators that are rewarded or penalised in `paid_in` for the previous epoch's attestations.
 pub fn attesters(validators: &Validators, paid_in: Epoch) -> Vec<ValidatorIndex> {
     let Some(epoch) = paid_in.0.checked_sub(1).map(Epoch) else { return Vec::new() };
     let is_due = |validator: &&Validator| {

@@ -22,7 +22,6 @@ impl Date {
         Date(u32::try_from(time / 86_400).unwrap_or(LAST_DAY).min(LAST_DAY))
     }
 
-    /// Returns the date `days` days earlier.
     #[must_use]
     pub fn back(self, days: u32) -> Date {
         Date(self.0.saturating_sub(days))

@@ -31,9 +31,7 @@ pub(super) struct Head {
     pub(super) slots_per_epoch: u64,
     /// `None` until the history has an epoch.
     pub(super) first_epoch: Option<u64>,
-    /// The node keys of all present and past operators.
     pub(super) operators: Vec<String>,
-    /// Each validator's index and public key.
     pub(super) validators: Vec<(u64, GroupKey)>,
 }
 
@@ -93,14 +91,11 @@ impl ExportedProposal {
     }
 }
 
-/// What an export contains and lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Exported {
-    /// The number of exported days.
     pub days: u64,
     /// The number of days that were left out, because a damaged page of the file holds a part of them.
     pub damaged_days: u64,
-    /// The number of unreadable rows that were left out.
     pub damaged_rows: usize,
 }
 

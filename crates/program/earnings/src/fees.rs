@@ -24,7 +24,6 @@ const NOTABLE_GWEI: u64 = 10_000_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeOutcome {
-    /// The fee recipient received the fees.
     Paid,
     /// The fee recipient received less than the builder promised, or less than half the value of the candidate block that this node fetched
     /// for the same slot.
@@ -46,11 +45,9 @@ pub enum FeeOutcome {
 /// The fee check for one of the cluster's blocks: what the fee recipient was owed, what it received, and the evidence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fee {
-    /// The block's slot.
     pub slot: u64,
     /// The slot's start time, in Unix seconds.
     pub time: u64,
-    /// Whether the fees reached the fee recipient.
     pub outcome: FeeOutcome,
     /// The fee recipient address in the block itself. In a builder's block this is usually the builder's address.
     pub named_address: Option<Address>,
@@ -68,7 +65,6 @@ pub struct Fee {
     /// The operator whose node chose the block as consensus leader, if known. Always `None` if `outcome` is `Unknown`, so that no operator
     /// is blamed without evidence.
     pub leader: Option<String>,
-    /// Why the outcome is unknown.
     pub reason: Option<UnknownReason>,
     /// The builder whose bid is in the block (Gloas): its name in the cluster's builder list, or else its on-chain index.
     pub builder: Option<String>,
@@ -102,7 +98,6 @@ pub enum BidPayload<'a> {
 }
 
 impl FeeOutcome {
-    /// Returns the outcome's name as used in text, JSON and metrics.
     pub fn name(self) -> &'static str {
         match self {
             FeeOutcome::Paid => "paid",

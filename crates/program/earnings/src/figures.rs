@@ -15,13 +15,11 @@ pub struct Summary {
     pub until: Option<u64>,
     /// A sentence for the operator that explains why there is no data yet, or why collection has stopped.
     pub note: Option<String>,
-    /// The totals for today.
     pub today: Period,
     /// The totals for the last 7 days, including today.
     pub week: Period,
     /// The totals for the last 30 days, including today.
     pub month: Period,
-    /// The totals for all of `days`.
     pub all: Period,
     /// One entry per day of the last year, oldest first.
     pub days: Vec<Day>,
@@ -53,7 +51,6 @@ pub struct LastDay {
     /// Three attestation counts for each epoch: `[due, included, included but late or incorrect]`. `None` if this node has no data for the
     /// epoch.
     pub attestations: Vec<Option<[i64; 3]>>,
-    /// The total earned from all duties.
     pub earned_gwei: i64,
     /// The consensus rewards that the cluster would have earned in these 24 hours if it had performed every duty perfectly.
     pub possible_gwei: i64,
@@ -61,10 +58,8 @@ pub struct LastDay {
     pub missed_blocks: Vec<u64>,
 }
 
-/// A block that the cluster missed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MissedBlock {
-    /// The block's slot.
     pub slot: u64,
     /// The slot's start time, in Unix seconds.
     pub time: u64,
@@ -77,9 +72,7 @@ pub struct MissedBlock {
 pub struct Report {
     /// The start of the history in Unix seconds, if it starts after the beginning of the requested range.
     pub history_begins: Option<u64>,
-    /// The latest epoch in the range that has any data.
     pub last_epoch: Option<u64>,
-    /// The totals for the whole range.
     pub total: Period,
     /// One entry per day in the range, oldest first. Days before the history began are omitted.
     pub days: Vec<Day>,
@@ -107,7 +100,6 @@ pub struct Gap {
     pub epoch: u64,
     /// The start of the first epoch with missing or incomplete earnings data, in Unix seconds.
     pub time: u64,
-    /// The number of epochs in the gap.
     pub epochs: u64,
 }
 
@@ -127,18 +119,14 @@ pub struct Totals {
     pub execution_reported_gwei: i64,
     /// Execution rewards for blocks whose value this node could only estimate. Not included in `earned_gwei`.
     pub execution_estimated_gwei: i64,
-    /// The number of attestations that were due.
     pub attestations: i64,
-    /// The number of attestations that the chain included.
     pub included: i64,
     /// The number of attestations that could have earned a head reward. The chain pays no head rewards during an inactivity leak, so
     /// attestations from such a period are not counted.
     pub heads_due: i64,
     /// The number of attestations that had the correct head and were included in the next slot.
     pub correct_heads: i64,
-    /// The number of proposed blocks that are on the chain.
     pub blocks: i64,
-    /// The number of missed proposals.
     pub missed_blocks: i64,
     /// The execution rewards that this node has verified on the chain as paid to the fee recipient. They are also counted in
     /// `execution_reported_gwei`.
@@ -203,12 +191,10 @@ impl Totals {
         percent(self.earned_gwei, self.possible_gwei)
     }
 
-    /// Returns the percentage of attestations that the chain included.
     pub fn included_percent(&self) -> Option<f64> {
         percent(self.included, self.attestations)
     }
 
-    /// Returns the percentage of attestations with the correct head.
     pub fn correct_heads_percent(&self) -> Option<f64> {
         percent(self.correct_heads, self.heads_due)
     }
@@ -217,17 +203,14 @@ impl Totals {
 /// The cluster's totals for a range of days, and how complete the data is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Period {
-    /// The totals for the period.
     #[serde(flatten)]
     pub totals: Totals,
-    /// The number of epochs with complete data.
     pub known_epochs: u64,
     /// The number of epochs with missing or incomplete data. The totals omit whatever is unknown about them.
     pub gap_epochs: u64,
 }
 
 impl Period {
-    /// Sums these days into one period.
     pub(super) fn of(days: &[Day]) -> Period {
         let mut sum = Period::default();
         for Day { period, .. } in days {
@@ -239,21 +222,17 @@ impl Period {
     }
 }
 
-/// The cluster's earnings for one UTC day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Day {
     /// The date, as in `2026-11-21`.
     pub date: String,
     /// The start of the day, in Unix seconds.
     pub time: u64,
-    /// The day's totals.
     #[serde(flatten)]
     pub period: Period,
-    /// Where the day's totals come from.
     pub source: Source,
 }
 
-/// Where a day's totals come from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {
@@ -262,12 +241,10 @@ pub enum Source {
     Own,
     /// They come from another operator's export.
     Imported,
-    /// The history has nothing for the day.
     Missing,
 }
 
 impl Source {
-    /// Returns the name that text, JSON and CSV use.
     pub fn name(self) -> &'static str {
         match self {
             Source::Own => "own",
@@ -280,11 +257,9 @@ impl Source {
 /// The rewards paid in one epoch: for its blocks and sync committee messages, and for the previous epoch's attestations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EpochEarnings {
-    /// The epoch in which the rewards were paid.
     pub epoch: u64,
     /// The epoch's start time, in Unix seconds.
     pub time: u64,
-    /// Whether the epoch's data is missing or incomplete.
     pub is_gap: bool,
     /// The consensus rewards earned, net of penalties.
     pub earned_gwei: i64,
@@ -292,26 +267,20 @@ pub struct EpochEarnings {
     pub possible_gwei: i64,
 }
 
-/// One validator's earnings over a range of days.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ValidatorEarnings {
-    /// The validator's index on the chain.
     pub index: u64,
-    /// The validator's public key.
     pub public_key: GroupKey,
     /// The sums of this validator's duties and rewards over the reported period.
     #[serde(flatten)]
     pub totals: Totals,
 }
 
-/// A block proposal assigned to one of the cluster's validators, and what it earned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Proposal {
-    /// The proposal's slot.
     pub slot: u64,
     /// The slot's start time, in Unix seconds.
     pub time: u64,
-    /// The validator's index.
     pub validator: u64,
     /// Whether the block is missing from the chain. A [`Loss`] with the same slot gives the reason.
     pub is_missed: bool,
@@ -332,20 +301,16 @@ pub struct Proposal {
     pub steps: Option<BlockSteps>,
 }
 
-/// The kinds of duties that the chain pays for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PaidDuty {
     /// Attesting, which each active validator does once per epoch.
     Attestation,
-    /// A sync committee message.
     SyncMessage,
-    /// Proposing a block in a slot that is assigned to one of the cluster's validators.
     Block,
 }
 
 impl PaidDuty {
-    /// Returns the duty's name for use in a sentence.
     pub fn noun(self) -> &'static str {
         match self {
             PaidDuty::Attestation => "attestation",
@@ -374,16 +339,13 @@ pub struct Loss {
     pub validator: Option<u64>,
     /// The maximum reward for the duties in this group, minus what they earned.
     pub lost_gwei: i64,
-    /// The reason code, which `reason_text` explains.
     pub reason: String,
     /// The names of the operators who did not take part in the duty, as observed by this node.
     pub missing: Vec<String>,
 }
 
-/// How many of the cluster's attestations an operator signed, as observed by this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Participation {
-    /// The operator's name.
     pub name: String,
     /// The operator's zero-based index in the current cluster lock, or `None` if they have left the cluster.
     pub position: Option<usize>,

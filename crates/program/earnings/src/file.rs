@@ -86,22 +86,17 @@ pub(super) const FIRST_EPOCH: &str =
 /// The amounts that one epoch adds to a day: validator IDs, each with the values of its [`Totals`].
 pub(super) type Added = Vec<(i64, [i64; 12])>;
 
-/// An error reading or writing the earnings history.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// SQLite returned an error.
     #[error("{0}")]
     Database(#[from] rusqlite::Error),
     /// The file cannot be created or moved.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// The file's contents are corrupt.
     #[error("the file is corrupt")]
     Damaged,
-    /// The file holds the earnings history of a different chain.
     #[error("the file belongs to a different chain")]
     OtherChain,
-    /// The file was written by a newer release.
     #[error("the file was written by a newer release: install that release")]
     Newer,
 }
@@ -120,13 +115,11 @@ impl FileError {
     }
 }
 
-/// A handle for writing a node's earnings history database.
 #[derive(Clone, Debug)]
 pub struct HistoryFile {
     pub(super) path: PathBuf,
     pub(super) root: Root,
     pub(super) calendar: Calendar,
-    /// The node keys of the current operators, by position.
     pub(super) operators: Vec<String>,
 }
 
@@ -189,10 +182,6 @@ pub(super) fn signed(number: u64) -> i64 {
     number.cast_signed()
 }
 
-#[allow(
-    clippy::missing_errors_doc,
-    reason = "each operation fails, and changes nothing, if the file cannot be read or written"
-)]
 impl HistoryFile {
     /// Creates a handle for the earnings database at `path`, without opening the file. `operators` holds the public identity key of each
     /// current operator's node, in hex.
@@ -205,7 +194,6 @@ impl HistoryFile {
         }
     }
 
-    /// Returns the path of the database file.
     pub fn path(&self) -> &Path {
         &self.path
     }

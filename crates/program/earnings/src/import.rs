@@ -35,7 +35,6 @@ const BATCH_BYTES: usize = 2 << 20;
 /// Why an export cannot be imported.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// The input is some other file, or is damaged.
     #[error("it is not an earnings export, or it is damaged")]
     NoExport,
     /// The export has a later format.
@@ -49,10 +48,8 @@ pub enum ImportError {
     History(#[from] FileError),
 }
 
-/// What an import did with the export's days.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Imported {
-    /// The days that the history took over.
     pub imported_days: u64,
     /// The days for which the history already had at least as many epochs.
     pub unchanged_days: u64,
@@ -60,7 +57,6 @@ pub struct Imported {
     pub invalid_days: u64,
 }
 
-/// Whose history an export holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
     ThisNode,
@@ -136,7 +132,6 @@ impl Head {
     }
 }
 
-/// Verifies an export's checksum, and returns its head and the remaining lines.
 fn open(export: &[u8]) -> Result<(Head, impl BufRead), ImportError> {
     #[derive(Deserialize)]
     struct Version {

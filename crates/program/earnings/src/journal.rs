@@ -47,7 +47,6 @@ pub(super) struct SeenDuty {
     /// such as once per subcommittee for sync contributions. A `Vec` keeps this compact, because a large cluster has a hundred thousand
     /// entries.
     pub(super) ended: Vec<ShortKey>,
-    /// The reason for each validator that missed the duty.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
     /// The payload value in Gwei of each candidate block that this node fetched.
     pub(super) offers: BTreeMap<Hash, u64>,

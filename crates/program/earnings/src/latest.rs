@@ -21,7 +21,6 @@ pub struct Latest {
 }
 
 impl Latest {
-    /// Replaces the earnings summary.
     pub fn set_summary(&self, summary: Summary) {
         *self.summary.lock() = Some(Arc::new(summary));
     }

@@ -23,7 +23,6 @@ pub struct Cause {
     /// The machine-readable code for why these duties lost rewards. It is `too_few_nodes` if they failed because too few of the cluster's
     /// nodes took part.
     pub reason: String,
-    /// The operator-facing explanation of the reason.
     pub why: &'static str,
     /// The names of the operators who did not sign these duties or were offline for them, as seen by this node.
     pub missing: Vec<String>,

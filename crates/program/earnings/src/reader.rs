@@ -55,7 +55,6 @@ struct Sums {
     corrections: HashMap<u64, Totals>,
 }
 
-#[allow(clippy::missing_errors_doc, reason = "each query fails if the file cannot be read or is damaged")]
 impl Reader {
     /// Opens the earnings database at `path`. `now`, the current Unix time in seconds, determines today's date and which epochs should
     /// already have rewards.
@@ -181,7 +180,6 @@ impl Reader {
         })
     }
 
-    /// Returns a day's stored totals by validator ID.
     pub(super) fn validators_on(&self, date: Date) -> Rows<(i64, Totals)> {
         self.rows("SELECT * FROM days WHERE day = ? AND validator > ?", [date.0.into(), CLUSTER], |row| {
             Ok((row.get(1)?, totals(row)?))
@@ -207,7 +205,6 @@ impl Reader {
             && self.file.prepare_cached("SELECT 1 FROM imported_days WHERE day = ?")?.exists([date.0])?)
     }
 
-    /// Returns the days from `first` to `last` that the history should cover.
     pub(super) fn dates(&self, first: Date, last: Date) -> impl Iterator<Item = Date> + use<> {
         let begun = self.calendar.day_of(self.due.start);
         let reached = self.calendar.day_of(self.due.end.saturating_sub(1));

@@ -50,7 +50,6 @@ pub enum UnknownReason {
     /// It is unknown whether the builder's bid was paid, because the next block skipped the payload of the cluster's block (Gloas). The bid
     /// for a skipped payload is paid only if enough validators attested to the block in time. This node does not check those attestations.
     PayloadNotAdopted,
-    /// No execution client is configured.
     NoExecutionNode,
     /// The execution client did not return the receipt or the balances.
     ExecutionNodeFailed,
@@ -74,10 +73,8 @@ pub struct Execution {
     pub accounts: Option<Vec<AccountChange>>,
 }
 
-/// A payload's effect on one execution-layer account.
 #[derive(Clone, Copy, Debug)]
 pub struct AccountChange {
-    /// The account's address.
     pub address: Address,
     /// The account's balance after the payload minus its balance before, in Wei.
     pub wei: i128,
@@ -144,7 +141,6 @@ impl FeeEvidence {
 }
 
 impl UnknownReason {
-    /// Returns the reason's name as used in CSV and JSON.
     pub fn name(self) -> &'static str {
         match self {
             UnknownReason::BlockNotShown => "block_not_shown",
@@ -188,7 +184,6 @@ impl Gain {
     }
 }
 
-/// The last transaction of a payload, with its receipt.
 struct LastTransaction {
     value: u128,
     /// The Wei that the payload's last transaction pays the fee recipient if it succeeds. `None` if that depends on a contract's code.

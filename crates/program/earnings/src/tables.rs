@@ -6,7 +6,6 @@ use std::io::Write;
 use super::calendar::Date;
 use super::figures::{Report, Totals, ValidatorEarnings};
 
-/// A CSV writer for one table of an earnings report.
 pub struct Csv<W: Write>(csv::Writer<W>);
 
 enum Cell {
@@ -49,9 +48,7 @@ impl Cell {
     }
 }
 
-#[allow(clippy::missing_errors_doc, reason = "each method fails if the output cannot be written")]
 impl<W: Write> Csv<W> {
-    /// Creates a CSV writer that writes to `output`.
     pub fn new(output: W) -> Csv<W> {
         Csv(csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(output))
     }
@@ -66,7 +63,6 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// Writes the header row of the validator table.
     pub fn validator_head(&mut self) -> std::io::Result<()> {
         self.head(&["from", "to", "index", "public_key"], &names_of_sums())?;
         self.0.flush()

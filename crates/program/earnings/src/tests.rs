@@ -87,7 +87,6 @@ fn signatures(duties: &[&[usize]]) -> Signatures {
     journal.take_signatures()
 }
 
-/// The history of operators whose names and keys are these letters.
 fn history(place: &TempDir, operators: &str, signatures: &Signatures) -> HistoryFile {
     let names: Vec<String> = operators.chars().map(String::from).collect();
     let file = HistoryFile::new(place.path().join("history"), &spec(), names.clone());

@@ -7,9 +7,7 @@ use crate::clients::{Clients, Habit};
 use crate::fault::Behaviour;
 
 const NS_IN_MS: i64 = 1_000_000;
-/// The parent root that a beacon node with the `UnknownParent` fault builds on.
 pub(crate) const UNKNOWN_PARENT: Root = Root([0xBA; 32]);
-/// The fee recipient that a beacon node with the `WrongFeeRecipient` fault puts in its blocks.
 pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
 
 /// The settings of one mock beacon node, such as its delays and simulated faults.

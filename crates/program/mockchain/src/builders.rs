@@ -71,12 +71,10 @@ impl Builder {
         }
     }
 
-    /// Returns the public key for this builder's bids.
     pub fn key(self) -> PublicKeyBytes {
         PublicKeyBytes(self.secret().public_key().to_bytes())
     }
 
-    /// Returns the amount that this builder pays from its stake for a block in `slot`, in Gwei.
     pub fn value_gwei(self, slot: Slot) -> u64 {
         match self {
             Builder::Public => BID_GWEI,

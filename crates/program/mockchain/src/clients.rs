@@ -60,7 +60,6 @@ pub(crate) enum Habit {
 }
 
 impl Habit {
-    /// Returns the identifiers of the consensus clients that have this quirk.
     fn clients(self) -> &'static [&'static str] {
         match self {
             Habit::DemandsCommittee => &["lighthouse", "nimbus", "grandine"],

@@ -8,7 +8,6 @@ use tokio::sync::watch;
 /// A clock in nanoseconds since genesis, negative before genesis.
 #[derive(Clone, Debug)]
 pub enum Clock {
-    /// The system clock.
     Wall {
         /// Unix time of genesis, seconds.
         genesis_time: u64,

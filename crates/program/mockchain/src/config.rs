@@ -12,7 +12,6 @@ use super::scenario::{LaterFork, Scenario};
 use crate::Error;
 use crate::keys::interop_key;
 
-/// The configuration of an embedded chain.
 #[derive(Clone, Debug)]
 pub struct ChainConfig {
     /// The preset, which determines container sizes and slots per epoch.
@@ -27,7 +26,6 @@ pub struct ChainConfig {
     pub withdrawal_credentials: Vec<eth::Hash32>,
     /// The Beacon API's listen address. Port 0 picks any free port.
     pub listen: SocketAddr,
-    /// Extra conditions, such as a reorg.
     pub scenario: Scenario,
 }
 
@@ -78,7 +76,6 @@ impl ChainConfig {
         self
     }
 
-    /// Returns the genesis fork version, which identifies the network in deposits and cluster files.
     pub fn genesis_fork_version(preset: Preset) -> Version {
         match preset {
             Preset::Mainnet => Version([0, 0, 0, 0]),

@@ -2,7 +2,6 @@
 
 use eth::Address;
 
-/// Gas limit of every payload.
 pub(crate) const GAS_LIMIT: u64 = 60_000_000;
 /// Base fee of every payload, wei.
 pub(crate) const BASE_FEE_PER_GAS_WEI: u64 = 7;
@@ -36,7 +35,6 @@ pub(crate) const PREPARED_EPOCHS: u64 = 2;
 
 /// The number of blocks kept in memory. The oldest are dropped first.
 pub(crate) const BLOCKS_KEPT: usize = 4096;
-/// The number of recent blocks whose bodies are kept.
 pub(crate) const BODIES_KEPT: usize = 64;
 /// The number of epochs for which duties, attestations and received messages are kept.
 pub(crate) const EPOCHS_KEPT: u64 = 128;

@@ -104,7 +104,6 @@ pub(crate) enum PayloadContent {
     /// What a Gloas block has in place of a payload: the builder's bid, which commits to a payload that is published later, and the payload
     /// attestations for the previous slot.
     Promised {
-        /// The signed bid that commits to the payload.
         bid: Box<SignedExecutionPayloadBid>,
         /// The payload timeliness committee's attestations in this block. They say whether the previous slot's payload arrived in time.
         votes: Vec<PayloadVotes>,
@@ -131,7 +130,6 @@ pub(crate) const EXITS: usize = 16;
 pub(crate) const PAYLOAD_VOTES: usize = 4;
 
 impl SyncSignature {
-    /// An empty sync aggregate.
     pub(crate) fn empty() -> SyncSignature {
         SyncSignature { positions: Vec::new(), signature: SignatureBytes::INFINITY }
     }
@@ -146,7 +144,6 @@ impl PayloadContent {
         }
     }
 
-    /// How many blobs belong to the payload.
     pub(crate) fn blobs(&self) -> usize {
         match self {
             PayloadContent::Whole(whole) => whole.blobs,
@@ -176,7 +173,6 @@ pub(crate) fn blind(proposal: &Proposal) -> Result<Proposal, DecodeError> {
     }
 }
 
-/// A signed proposal without its blobs.
 pub(crate) fn without_blobs(signed: &SignedProposal) -> Result<SignedProposal, DecodeError> {
     let proposal = signed.proposal();
     let bare = match (proposal.preset(), proposal.fork() >= Fork::Gloas) {
@@ -197,7 +193,6 @@ pub(crate) fn content(proposal: &Proposal) -> Result<Content, DecodeError> {
     }
 }
 
-/// Body root of the block at genesis, which has an empty body.
 pub(crate) fn empty_body_root(preset: Preset) -> Root {
     match preset {
         Preset::Mainnet => mainnet::fulu::empty_body_root(),

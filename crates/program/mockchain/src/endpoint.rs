@@ -62,7 +62,6 @@ impl Endpoint {
         }))
     }
 
-    /// Returns the URL of this beacon node's Beacon API.
     pub fn url(&self) -> Url {
         self.0.url.clone()
     }
@@ -83,7 +82,6 @@ impl Endpoint {
         self.0.faults.send_modify(Vec::clear);
     }
 
-    /// Returns the beacon node's settings, with the faults that apply in `slot`.
     pub fn node_in(&self, slot: Slot) -> BeaconNode {
         let mut node = self.0.node;
         for (fault, slots) in self.0.faults.borrow().iter().filter(|(_, slots)| slots.contains(&slot)) {
@@ -98,7 +96,6 @@ impl Endpoint {
         std::mem::take(&mut self.requests())
     }
 
-    /// Whether this is the route's first request in the current slot.
     pub(crate) fn is_first_in_slot(&self, route: &str) -> bool {
         let slot = self.slot();
         self.0
@@ -149,7 +146,6 @@ impl Endpoint {
         }
     }
 
-    /// The current slot.
     pub(crate) fn slot(&self) -> Slot {
         Slot(u64::try_from(self.0.clock.now_ns() / self.0.slot_ns).unwrap_or(0))
     }

@@ -13,7 +13,6 @@ pub enum Error {
     Listen {
         /// The address that the mock chain's Beacon API server failed to bind.
         address: SocketAddr,
-        /// The operating system's error.
         why: std::io::Error,
     },
 }

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 /// An event that the chain publishes to its subscribers and on the Beacon API's event stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// There is a new head.
     Head {
         /// The head block's slot.
         slot: Slot,
@@ -25,73 +24,51 @@ pub enum Event {
         /// The dependent root of the next epoch's attester duties, despite the `current` in its name. The name comes from the Beacon API's
         /// `head` event; `head_v2` calls it `next_epoch_dependent_root`.
         current_duty_dependent_root: Root,
-        /// The fork that is active in the head's slot.
         fork: Fork,
-        /// Whether the head block's payload has arrived.
         has_payload: bool,
     },
-    /// A block was accepted.
     Block {
-        /// The block's slot.
         slot: Slot,
-        /// The block's root.
         block: Root,
     },
-    /// A checkpoint was finalized.
     Finalized {
-        /// The epoch and block root that were finalized.
         checkpoint: Checkpoint,
         /// The state root of the head block whose import caused the finalization, not that of the finalized block.
         state: Root,
     },
     /// The new head is on another branch than the old one. A `Head` event follows.
     Reorg(Reorganization),
-    /// A validator's attestation was accepted.
     SingleAttestation(SingleAttestation),
     /// An aggregate attestation was accepted. Unaggregated attestations use `SingleAttestation`.
     Attestation(Attestation),
-    /// A sync committee contribution was accepted.
     Contribution(SignedContributionAndProof),
-    /// A voluntary exit was accepted.
     Exit(SignedVoluntaryExit),
     /// The next block will slash this validator.
     Slashing(ValidatorIndex),
     /// A block's payload has arrived. Since Gloas, the payload is published after the block.
     Payload {
-        /// The slot of the block.
         slot: Slot,
-        /// The root of the payload's beacon block.
         block: Root,
-        /// The index of the payload's builder.
         builder_index: u64,
-        /// The payload's hash.
         block_hash: Hash32,
         /// The updated `Head` event, if the payload's block is the chain head. The Beacon API's `head_v2` event says whether the head's
         /// payload has arrived, so it is sent again now that it has.
         head: Option<Box<Event>>,
     },
-    /// A payload attestation was accepted.
     PayloadVote(PayloadAttestationMessage),
-    /// A proposer's preferences were accepted.
     Preferences(SignedProposerPreferences),
 }
 
 /// A chain reorg: the head has switched to another branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reorganization {
-    /// The new head's slot.
     pub slot: Slot,
-    /// The new head's epoch.
     pub epoch: Epoch,
     /// The number of slots from the common ancestor to the old head.
     pub depth: u64,
-    /// The old head's block root.
     pub old_head: Root,
-    /// The new head's block root.
     pub new_head: Root,
-    /// The old head's state root.
     pub old_state: Root,
-    /// The new head's state root.
     pub new_state: Root,
 }
 
@@ -126,12 +103,10 @@ const TOPICS: [&str; 26] = [
 ];
 
 impl Event {
-    /// Whether the Beacon API has such a topic.
     pub(crate) fn is_topic(topic: &str) -> bool {
         TOPICS.contains(&topic)
     }
 
-    /// Returns the event's Beacon API topic.
     pub fn topic(&self) -> &'static str {
         match self {
             Event::Head { .. } => "head",
@@ -192,7 +167,6 @@ impl Event {
         Some(("head_v2", json!({ "version": fork, "data": head })))
     }
 
-    /// Returns the event's data in the Beacon API's JSON format.
     pub fn to_json(&self) -> Value {
         match self {
             Event::Head {

@@ -58,7 +58,6 @@ pub enum Fault {
     Build(BuildFault),
 }
 
-/// What goes wrong with a single request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientFault {
     /// The request has no effect, and never gets a response.
@@ -78,7 +77,6 @@ pub enum TransientFault {
 pub enum BuildFault {
     /// The beacon node never responds to a block production request.
     Silent,
-    /// The block pays the wrong fee recipient.
     WrongFeeRecipient,
     /// The block builds on a parent that no other beacon node knows.
     UnknownParent,

@@ -72,7 +72,6 @@ impl History {
         }
     }
 
-    /// Whether the history has this block with this signature.
     pub(crate) fn knows_proposal(
         &self,
         slot: Slot,

@@ -108,14 +108,10 @@ pub(crate) struct Shared {
     ended: CancellationToken,
 }
 
-/// The head and the checkpoints of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChainStatus {
-    /// Slot of the head block.
     pub head: Slot,
-    /// The justified epoch.
     pub justified: Epoch,
-    /// The finalized epoch.
     pub finalized: Epoch,
 }
 
@@ -185,7 +181,6 @@ impl Chain {
         self.address
     }
 
-    /// The chain's configuration.
     pub fn spec(&self) -> Spec {
         self.shared.state().spec().clone()
     }
@@ -237,12 +232,10 @@ impl Chain {
         self.shared.state().slot_outcome(slot)
     }
 
-    /// The validators that have to attest in a slot.
     pub fn attesters(&self, slot: Slot) -> Vec<ValidatorIndex> {
         self.shared.state().attesters(slot)
     }
 
-    /// The validator that has to propose in a slot.
     pub fn proposer(&self, slot: Slot) -> ValidatorIndex {
         self.shared.state().schedule().proposer(slot)
     }
@@ -284,12 +277,10 @@ impl Chain {
         if state.fork_of(slot) < Fork::Gloas { Vec::new() } else { state.schedule().payload_committee(slot) }
     }
 
-    /// Subscribes to all future events.
     pub fn subscribe(&self) -> broadcast::Receiver<Event> {
         self.shared.events.subscribe()
     }
 
-    /// Stops the chain and aborts pending requests.
     pub async fn stop(mut self) {
         self.shared.ended.cancel();
         // The server ends after its streams. Its result has no information.

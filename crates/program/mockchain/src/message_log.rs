@@ -44,16 +44,13 @@ pub struct MessageLog {
     pub(crate) rejections: VecDeque<String>,
 }
 
-/// Counts of received messages and signatures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of signatures verified, including those nested in messages and blocks.
     pub signatures_checked: u64,
-    /// The number of signatures that failed verification.
     pub signatures_wrong: u64,
     /// The number of duplicate messages. These are expected, because every node of a cluster submits the same messages.
     pub duplicates: u64,
-    /// The number of slashable messages with valid signatures.
     pub slashable: u64,
     /// The number of validly signed attestations whose source or target is on a simulated non-canonical branch, which only faulty mock
     /// beacon nodes follow. All of them are rejected.
@@ -73,7 +70,6 @@ impl MessageLog {
         self.rejections.iter().map(String::as_str)
     }
 
-    /// A validator's attestation for a slot.
     pub fn attestation(&self, slot: Slot, validator: ValidatorIndex) -> Option<&Attested> {
         self.attestations.get(&(slot, validator))
     }
@@ -83,7 +79,6 @@ impl MessageLog {
         self.proposals.get(&slot)
     }
 
-    /// A committee's aggregates in a slot, by aggregator.
     pub fn aggregates(
         &self,
         slot: Slot,
@@ -93,12 +88,10 @@ impl MessageLog {
         self.aggregates.range(of_committee).map(|((.., aggregator), aggregated)| (*aggregator, aggregated))
     }
 
-    /// A validator's sync committee message for a slot.
     pub fn sync_message(&self, slot: Slot, validator: ValidatorIndex) -> Option<&SyncSigned> {
         self.sync_messages.get(&(slot, validator))
     }
 
-    /// A subcommittee's contributions in a slot, by aggregator.
     pub fn contributions(
         &self,
         slot: Slot,
@@ -108,13 +101,11 @@ impl MessageLog {
         self.contributions.range(of_part).map(|((.., aggregator), contributed)| (*aggregator, contributed))
     }
 
-    /// Returns the builder registrations received in an epoch, by validator.
     pub fn registrations(&self, epoch: Epoch) -> impl Iterator<Item = (ValidatorIndex, &Registered)> {
         let of_epoch = (epoch, ValidatorIndex(0))..=(epoch, ValidatorIndex(u64::MAX));
         self.registrations.range(of_epoch).map(|((_, validator), registered)| (*validator, registered))
     }
 
-    /// The voluntary exits, by validator.
     pub fn exits(&self) -> impl Iterator<Item = (ValidatorIndex, &Exited)> {
         self.exits.iter().map(|(validator, exited)| (*validator, exited))
     }
@@ -124,12 +115,10 @@ impl MessageLog {
         self.payloads.get(&slot)
     }
 
-    /// A validator's payload attestation for a slot.
     pub fn payload_vote(&self, slot: Slot, validator: ValidatorIndex) -> Option<&PayloadVoted> {
         self.payload_votes.get(&(slot, validator))
     }
 
-    /// Returns the proposer preferences received for a slot.
     pub fn preferences(&self, slot: Slot) -> Option<&Preferred> {
         self.preferences.get(&slot)
     }
@@ -144,7 +133,6 @@ impl MessageLog {
         self.builds.contains_key(&(slot, block, node))
     }
 
-    /// The number of the beacon node that built a block.
     pub(crate) fn built_by(&self, slot: Slot, block: Root) -> Option<u8> {
         self.builds.range((slot, block, 0)..=(slot, block, u8::MAX)).next().map(|((.., node), _)| *node)
     }
@@ -155,7 +143,6 @@ impl MessageLog {
         of_slot.map(|(_, ready_ns)| *ready_ns).min()
     }
 
-    /// Whether the chain received any message of a validator in the slots.
     pub(crate) fn is_live(&self, validator: ValidatorIndex, mut slots: std::ops::Range<u64>) -> bool {
         slots.any(|slot| {
             let slot = Slot(slot);

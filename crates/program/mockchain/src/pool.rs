@@ -25,7 +25,6 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// Adds an attestation with a valid signature.
     pub(crate) fn add(&mut self, validator: ValidatorIndex, data: AttestationData, signature: Signature) {
         self.votes.entry(data.slot).or_default().entry(data).or_default().insert(validator, signature);
     }

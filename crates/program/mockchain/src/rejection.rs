@@ -11,10 +11,8 @@ pub enum Rejection {
     /// No validator with such a key.
     #[error("no validator has the key {0}")]
     UnknownKey(PublicKeyBytes),
-    /// The signature is invalid.
     #[error("the signature is not validator {0}'s over this message")]
     WrongSignature(ValidatorIndex),
-    /// The selection proof is invalid.
     #[error("the selection proof is not validator {0}'s")]
     WrongSelectionProof(ValidatorIndex),
     /// The selection proof is valid, but does not select the validator.
@@ -32,18 +30,11 @@ pub enum Rejection {
     /// The slot has no committee with this index.
     #[error("there is no committee {0} in that slot")]
     UnknownCommittee(CommitteeIndex),
-    /// The number of aggregation bits differs from the committee size.
     #[error("the aggregate has {found} bits, its committee {expected} members")]
-    BitCount {
-        /// The number of bits in the aggregate.
-        found: usize,
-        /// The number of committee members.
-        expected: usize,
-    },
+    BitCount { found: usize, expected: usize },
     /// The validator already sent a different message of this type for the slot, and only the first is accepted. This is not slashable.
     #[error("validator {validator} has sent another {what} for slot {slot}")]
     Second {
-        /// The validator that sent two different messages.
         validator: ValidatorIndex,
         /// The type of message that the validator sent twice with different content, such as "aggregate".
         what: &'static str,
@@ -53,26 +44,13 @@ pub enum Rejection {
     /// The subcommittee index is out of range: there are only four subcommittees.
     #[error("there is no sync subcommittee {0}")]
     UnknownSubcommittee(SubcommitteeIndex),
-    /// The validator is not in the slot's sync committee.
     #[error("validator {validator} is not in the sync committee of slot {slot}")]
-    NotInSyncCommittee {
-        /// The validator that the rejected message claims to be from.
-        validator: ValidatorIndex,
-        /// The slot.
-        slot: Slot,
-    },
-    /// The validator is not in this sync subcommittee.
+    NotInSyncCommittee { validator: ValidatorIndex, slot: Slot },
     #[error("validator {validator} is not in sync subcommittee {subcommittee}")]
-    NotInSubcommittee {
-        /// The validator that the rejected message claims to be from.
-        validator: ValidatorIndex,
-        /// The index of the sync subcommittee given in the rejected message.
-        subcommittee: SubcommitteeIndex,
-    },
+    NotInSubcommittee { validator: ValidatorIndex, subcommittee: SubcommitteeIndex },
     /// The exit is for an epoch that has not begun.
     #[error("the exit is for epoch {0}, which has not begun")]
     ExitTooEarly(Epoch),
-    /// The validator is already exiting or has exited.
     #[error("validator {0} is leaving already")]
     AlreadyLeaving(ValidatorIndex),
     /// The chain's last validator cannot exit or be slashed, because the chain needs at least one.
@@ -94,13 +72,11 @@ pub enum Rejection {
         "the first deposit of {0} is not signed by that key for this network: a real chain would keep the money"
     )]
     DepositSignature(PublicKeyBytes),
-    /// The amount of a deposit is out of range.
     #[error("the deposit of {0} is not between 1 and 2048 ETH")]
     DepositAmount(PublicKeyBytes),
     /// The validators and pending deposits together would exceed this limit.
     #[error("this chain takes at most {0} validators and waiting deposits together")]
     TooManyDeposits(usize),
-    /// The registration's timestamp is in the future.
     #[error("the registration's time, {0}, is in the future")]
     RegistrationTooEarly(u64),
     /// The builder did not make this blinded block.
@@ -109,10 +85,8 @@ pub enum Rejection {
     /// A payload was submitted without its blobs to a beacon node that did not build it.
     #[error("this beacon node did not build block {0} and has no blobs for its payload")]
     NotBuiltHere(Root),
-    /// The message contradicts an earlier one, which is slashable.
     #[error("slashable: validator {validator} signed another {what}")]
     Slashable {
-        /// The validator that would be slashed.
         validator: ValidatorIndex,
         /// A description of the earlier, conflicting message, such as `vote for target epoch 7`.
         what: String,
@@ -127,51 +101,31 @@ pub enum Rejection {
     /// The attestation data has the wrong `index`. Since Electra, this field no longer holds the committee index. Since Gloas, it says
     /// whether the payload of an earlier slot's block is present.
     #[error("the index in the attestation's data must be {expected}")]
-    DataIndex {
-        /// The expected value of the attestation data's `index`.
-        expected: u64,
-    },
+    DataIndex { expected: u64 },
     /// The validator is not assigned to this slot and committee.
     #[error("validator {validator} is not in that committee of slot {slot}")]
     WrongCommittee {
         /// The validator that submitted a message for a beacon committee to which it is not assigned.
         validator: ValidatorIndex,
-        /// The slot in the rejected message's attestation data.
         slot: Slot,
     },
     /// The target epoch is not the epoch of the attestation's slot.
     #[error("the target epoch {target} is not that of slot {slot}")]
-    WrongTargetEpoch {
-        /// The attestation's slot.
-        slot: Slot,
-        /// The target's epoch.
-        target: Epoch,
-    },
-    /// The attestation's head block is unknown, or is from a later slot than the attestation.
+    WrongTargetEpoch { slot: Slot, target: Epoch },
     #[error("block {0} is not known as a head of that slot")]
     UnknownHead(Root),
     /// The target is not the epoch's checkpoint on the attested head's branch.
     #[error("the target root is not the checkpoint of the head's branch, which is {expected}")]
-    WrongTarget {
-        /// The root of the expected target checkpoint.
-        expected: Root,
-    },
+    WrongTarget { expected: Root },
     /// The source is not the justified checkpoint of the head's branch.
     #[error("the source is not the justified checkpoint, which is {expected_root} of epoch {expected_epoch}")]
     WrongSource {
-        /// The justified epoch.
         expected_epoch: Epoch,
         /// The root of the justified checkpoint, which the attestation should have had as its source.
         expected_root: Root,
     },
-    /// The block has the wrong proposer.
     #[error("validator {expected} proposes in that slot, not {found}")]
-    WrongProposer {
-        /// The proposer of the slot.
-        expected: ValidatorIndex,
-        /// The proposer in the block.
-        found: ValidatorIndex,
-    },
+    WrongProposer { expected: ValidatorIndex, found: ValidatorIndex },
     /// The RANDAO reveal is not the proposer's signature over the epoch.
     #[error("the RANDAO reveal is not validator {0}'s")]
     WrongRandao(ValidatorIndex),
@@ -181,52 +135,35 @@ pub enum Rejection {
     /// The block contradicts itself or the chain.
     #[error("the block's {0} is wrong")]
     WrongContent(&'static str),
-    /// The block includes an invalid attestation.
     #[error("attestation {position} in the block is wrong: {why}")]
     WrongAttestation {
-        /// The attestation's index in the block.
         position: usize,
         /// The validity rule that the attestation breaks, as text for the error message.
         why: &'static str,
     },
-    /// The block includes an invalid exit.
     #[error("exit {position} in the block is wrong: {why}")]
     WrongExit {
-        /// The exit's index in the block.
         position: usize,
         /// The validity rule that the exit breaks, as text for the error message.
         why: &'static str,
     },
     /// The message uses the format of a fork that is not active in its slot.
     #[error("slot {slot} is of {expected}, the message of {found}")]
-    WrongFork {
-        /// The slot that the rejected message is for.
-        slot: Slot,
-        /// The slot's fork.
-        expected: Fork,
-        /// The message's fork.
-        found: Fork,
-    },
+    WrongFork { slot: Slot, expected: Fork, found: Fork },
     /// A payload or a payload attestation for a block that the chain does not have in that slot.
     #[error("block {0} is not known as a block of that slot")]
     UnknownBlock(Root),
     /// The payload does not match the bid in its block.
     #[error("the payload's {0} is not what its block promises")]
     WrongPayload(&'static str),
-    /// The validator is not in the payload committee of that slot.
     #[error("validator {validator} is not in the payload committee of slot {slot}")]
     NotInPayloadCommittee {
         /// The validator that sent a payload attestation without being in the slot's payload timeliness committee.
         validator: ValidatorIndex,
-        /// The slot that the rejected payload attestation is for.
         slot: Slot,
     },
-    /// The payload attestation contradicts what the chain has seen of the payload.
     #[error("the vote on the payload is wrong: in time it was {}", there(*.was_there))]
-    WrongPayloadVote {
-        /// Whether the payload actually arrived in time.
-        was_there: bool,
-    },
+    WrongPayloadVote { was_there: bool },
     /// The proposer preferences do not match an upcoming proposal.
     #[error("the preferences' {0} is wrong")]
     WrongPreferences(&'static str),
@@ -245,7 +182,6 @@ fn there(was_there: bool) -> &'static str {
 }
 
 impl Rejection {
-    /// Whether the message would be slashable on a real chain.
     pub fn is_slashable(&self) -> bool {
         matches!(self, Rejection::Slashable { .. })
     }

@@ -53,7 +53,6 @@ pub struct Scenario {
 pub struct LaterFork {
     /// The fork to activate. Only Gloas is supported.
     pub fork: Fork,
-    /// The fork's activation epoch.
     pub epoch: Epoch,
 }
 

@@ -29,7 +29,6 @@ pub(crate) struct Schedule {
     one_subcommittee_from: Option<ValidatorIndex>,
     /// The activation epochs of the validators that came after genesis, once they are known.
     activations: BTreeMap<ValidatorIndex, Option<Epoch>>,
-    /// The exit epochs of exiting and exited validators.
     exits: BTreeMap<ValidatorIndex, Epoch>,
     /// For each simulated reorg that changed the duty assignments, the first epoch whose duties were drawn again.
     reshuffles: Vec<Epoch>,
@@ -71,7 +70,6 @@ impl Schedule {
         }
     }
 
-    /// The attestation committees of an epoch.
     pub(crate) fn committees(&self, epoch: Epoch) -> Arc<Committees> {
         let mut cache = self.cache.lock().expect("nothing panics while holding the cache");
         let committees = &mut cache.committees;
@@ -82,7 +80,6 @@ impl Schedule {
         found
     }
 
-    /// The proposer of a slot.
     pub(crate) fn proposer(&self, slot: Slot) -> ValidatorIndex {
         let epoch = self.spec.epoch_of(slot);
         let word = self.words(b"proposer", slot.0, self.reshuffles_until(epoch)).next().unwrap_or(0);
@@ -186,7 +183,6 @@ impl Schedule {
         self.exits.get(&validator).copied()
     }
 
-    /// The validators that have an exit epoch, by index.
     pub(crate) fn leavers(&self) -> impl Iterator<Item = ValidatorIndex> {
         self.exits.keys().copied()
     }
@@ -200,7 +196,6 @@ impl Schedule {
         self.forget_from(epoch);
     }
 
-    /// Reshuffles the duties of epoch `from` and all later epochs.
     pub(crate) fn reshuffle(&mut self, from: Epoch) {
         self.reshuffles.push(from);
         self.forget_from(from);

@@ -60,7 +60,6 @@ use super::tree::{Block, Tree};
 use super::verdict::Verdict;
 use crate::Error;
 
-/// Blocks, duties and messages of the chain.
 #[derive(Debug)]
 pub(crate) struct ChainState {
     spec: Spec,
@@ -83,12 +82,10 @@ pub(crate) struct ChainState {
     sync_pool: SyncPool,
     payload_pool: PayloadPool,
     exits: BTreeMap<ValidatorIndex, Exit>,
-    /// The validators that the next block slashes.
     waiting_slashings: std::collections::BTreeSet<ValidatorIndex>,
     messages: MessageLog,
     /// Fee recipients, with the epoch in which a client sent them.
     prepared: BTreeMap<ValidatorIndex, (Address, Epoch)>,
-    /// Each validator's latest builder registration.
     registrations: BTreeMap<ValidatorIndex, SignedValidatorRegistration>,
     /// The proposer preferences (Gloas), by proposal slot and dependent root.
     preferences: BTreeMap<(Slot, Root), ProposerPreferences>,
@@ -205,7 +202,6 @@ impl ChainState {
         self.spec.epoch_of(self.slot_at(now_ns))
     }
 
-    /// The attestation data of a slot at a beacon node with this head.
     pub(crate) fn attestation_data(
         &self,
         now_ns: i64,
@@ -246,12 +242,10 @@ impl ChainState {
         if begun { Ok(()) } else { Err(Rejection::TooEarly(slot)) }
     }
 
-    /// The fork of a slot.
     pub(crate) fn fork_of(&self, slot: Slot) -> Fork {
         self.spec.fork_at(self.spec.epoch_of(slot))
     }
 
-    /// Checks that a message's fork, `found`, is the fork that is active in `slot`.
     pub(crate) fn check_fork(&self, slot: Slot, found: Fork) -> Result<(), Rejection> {
         let expected = self.fork_of(slot);
         if found == expected { Ok(()) } else { Err(Rejection::WrongFork { slot, expected, found }) }

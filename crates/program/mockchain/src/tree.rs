@@ -17,32 +17,26 @@ pub(crate) struct Block {
     pub(crate) root: Root,
     pub(crate) header: BeaconBlockHeader,
     pub(crate) signature: SignatureBytes,
-    /// The execution block that the payload builds on.
     pub(crate) execution_parent: ExecutionBlock,
-    /// The hash and number of this block's payload.
     pub(crate) execution: ExecutionBlock,
     /// The payload that this block commits to, if it is published separately (since Gloas).
     pub(crate) promised: Option<Promised>,
     pub(crate) randao_mix: Hash32,
-    /// The validators that attested to the correct target, by epoch, in the attestations of this block.
     pub(crate) target_votes: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
     /// The validators whose attestations this block included, with the attestation's slot.
     pub(crate) included: Vec<(Slot, ValidatorIndex)>,
     /// The validators that earn the head reward through this block. The block includes their attestations, which are for the slot just
     /// before it and have the correct target and head.
     pub(crate) head_votes: Vec<ValidatorIndex>,
-    /// The sync committee positions whose signatures this block included.
     pub(crate) sync_positions: Vec<usize>,
     /// The positions in the payload timeliness committee of the members whose attestations this block includes. They attest to the parent
     /// block's payload.
     pub(crate) payload_positions: Vec<usize>,
-    /// The justified and finalized checkpoints as of this block's epoch.
     pub(crate) finality: Finality,
     /// Set if this block is on a simulated invalid fork, to the slot in which that fork starts. Such a block is never the head.
     pub(crate) other_fork: Option<Slot>,
 }
 
-/// A block of the execution layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ExecutionBlock {
     pub(crate) hash: Hash32,
@@ -128,7 +122,6 @@ impl Tree {
         self.any_block(&self.head).expect("the head is never forgotten")
     }
 
-    /// A block that the chain has accepted.
     pub(crate) fn block(&self, root: &Root) -> Option<&Block> {
         self.any_block(root).filter(|block| block.other_fork.is_none())
     }
@@ -158,7 +151,6 @@ impl Tree {
         leads
     }
 
-    /// Records that a block's payload has arrived.
     pub(crate) fn reveal(&mut self, root: &Root, arrived_ns: i64) {
         if let Some(promised) = self.blocks.get_mut(root).and_then(|block| block.promised.as_mut()) {
             promised.arrived_ns.get_or_insert(arrived_ns);
@@ -192,7 +184,6 @@ impl Tree {
         self.ancestor(&self.head, slot).filter(|block| block.header.slot == slot)
     }
 
-    /// The checkpoint of an epoch on the branch of `tip`.
     pub(crate) fn checkpoint(&self, tip: &Root, epoch: Epoch) -> Option<Checkpoint> {
         let root = self.ancestor(tip, self.first_slot(epoch))?.root;
         Some(Checkpoint { epoch, root })
@@ -229,7 +220,6 @@ impl Tree {
         block.map_or(self.genesis, |block| block.root)
     }
 
-    /// The slot of the last block that two branches have in common.
     pub(crate) fn last_in_common(&self, one: &Root, other: &Root) -> Slot {
         let shared = self.branch(one, Epoch(0)).find(|block| self.is_on_branch(&block.root, other));
         shared.map_or(Slot(0), |block| block.header.slot)
@@ -257,7 +247,6 @@ impl Tree {
         self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)
     }
 
-    /// Returns the number of active validators in an epoch.
     pub(crate) fn active(&self, epoch: Epoch) -> u64 {
         self.validators.saturating_add_signed(self.changes.range(..=epoch).map(|(_, change)| change).sum())
     }

@@ -58,7 +58,6 @@ pub(crate) async fn deposits(shared: &Arc<Shared>, deposits: Vec<DepositData>) -
     shared.state().deposit(shared.now_ns(), &deposits)
 }
 
-/// Validates a full block.
 pub(crate) async fn block(shared: &Arc<Shared>, signed: SignedProposal) -> Result<Seen, Rejection> {
     let result = validate_block(shared, &signed, false).await;
     note_block(shared, &signed, &result);

@@ -14,9 +14,7 @@ const MISSES_KEPT: usize = 64;
 /// recipients and exits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The current epoch.
     pub epoch: u64,
-    /// The finalized epoch.
     pub finalized_epoch: u64,
     /// This report's counts of performed and missed duties cover the slots before this one.
     pub counted_until_slot: u64,
@@ -30,9 +28,7 @@ pub struct Verdict {
     pub duties: Tally,
     /// The numbers of performed and missed duties in each recent epoch that had any duties.
     pub epochs: VecDeque<EpochTally>,
-    /// The latest missed duties.
     pub misses: VecDeque<Miss>,
-    /// The number of slashable messages received.
     pub slashable: u64,
     /// The last 64 messages that the mock chain rejected, each with the reason. Includes slashable ones.
     pub refused: Vec<String>,
@@ -42,7 +38,6 @@ pub struct Verdict {
     pub exits: Vec<Departure>,
 }
 
-/// Counts of performed and missed duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     /// The number of duties whose message arrived by the end of the next slot.
@@ -55,57 +50,40 @@ pub struct Tally {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Duty {
-    /// An attestation.
     Attestation,
     /// A block proposal, which counts as performed only if the block is canonical.
     Block,
-    /// A sync committee message.
     SyncMessage,
     /// An aggregate of attestations, or a contribution of sync committee messages.
     Aggregate,
 }
 
-/// The tally of performed and missed duties in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochTally {
-    /// The epoch whose duties are counted.
     pub epoch: u64,
-    /// The epoch's tallies, by kind of duty.
     pub duties: BTreeMap<Duty, Tally>,
 }
 
-/// A missed duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Miss {
-    /// The slot of the missed duty.
     pub slot: u64,
-    /// The validator's index.
     pub validator: u64,
-    /// The kind of duty that was missed.
     pub duty: Duty,
 }
 
-/// A fee recipient, with a summary of the blocks that paid it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeeRecipient {
-    /// The execution address that received the fees.
     pub address: Address,
-    /// The number of blocks that paid this address.
     pub blocks: u64,
-    /// The slot of the first block that paid this address.
     pub first_slot: u64,
-    /// The slot of the latest block that paid this address.
     pub last_slot: u64,
 }
 
-/// A validator's exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Departure {
-    /// The validator's index.
     pub validator: u64,
     /// The first epoch in which the validator no longer attests.
     pub exit_epoch: u64,
-    /// The address that receives the validator's stake.
     pub withdrawal_address: Option<Address>,
     /// The amount paid to the withdrawal address so far, in Gwei.
     pub withdrawn_gwei: u64,

@@ -40,7 +40,6 @@ struct Scene {
     duties: Vec<AttesterDuty>,
     value: Value,
     own: Submission,
-    /// The messages of the peers.
     received: Vec<(PeerIndex, Vec<u8>)>,
 }
 
@@ -161,7 +160,6 @@ fn draft(kind: Kind, value: &Value, justification: Vec<qbft::Message>) -> Draft 
     }
 }
 
-/// A node during the slot.
 struct Node<'a> {
     scene: &'a Scene,
     engine: Engine,

@@ -16,7 +16,6 @@ use tokio::time::Instant;
 use crate::Config;
 use crate::status::Status;
 
-/// How often the network's addresses and routes are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The minimum interval between writes of the learned addresses, since a peer can announce new addresses at will.
@@ -33,7 +32,6 @@ pub(crate) struct AddressDiscovery {
     pub(crate) host: Host,
     pub(crate) me: PeerIndex,
     pub(crate) peers: Vec<PeerConfig>,
-    /// The identity keys of the nodes in the current and previous cluster locks.
     pub(crate) known_nodes: Vec<NodePublicKey>,
     pub(crate) config: Config,
     pub(crate) status: Arc<Status>,

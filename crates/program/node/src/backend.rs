@@ -36,7 +36,6 @@ const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 /// too. The client might never send the messages again, so the node retries on the client's behalf.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A validator client's request to the engine, with the channel for the response.
 pub(crate) enum EngineRequest {
     Query(ClientQuery, oneshot::Sender<ClientResponse>),
     Submission(Submission, oneshot::Sender<ClientResponse>),

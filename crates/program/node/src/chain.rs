@@ -90,12 +90,10 @@ pub(crate) struct ChainConfig {
     pub(crate) preferences: PreferenceStore,
     pub(crate) builder_requests: BuilderRequestStore,
     pub(crate) complete_exits: ExitStore,
-    /// The directory with the duty traces.
     pub(crate) recordings: std::path::PathBuf,
     pub(crate) optional_requests: OptionalRequests,
     pub(crate) turn: pace::Turn,
-    /// The handle to the slashing protection database (the ledger). `ChainClient` passes it the validators that are slashed on chain, so
-    /// that it refuses to sign for them.
+    /// The handle to the ledger. `ChainClient` passes it the validators that are slashed on chain, so that it refuses to sign for them.
     pub(crate) ledger: CustodyHandle,
 }
 

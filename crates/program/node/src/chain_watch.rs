@@ -36,7 +36,6 @@ const POLLS_AN_EPOCH: u64 = 8;
 /// beacon node request counts as overdue.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
 
-/// The chain configuration that an endpoint reports.
 type ReportedSpec = Result<Spec, EndpointFailure>;
 
 /// Fetches the chain's constants and fork schedule from this node's beacon nodes, and watches the schedule for changes.

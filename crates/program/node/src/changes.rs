@@ -416,7 +416,6 @@ impl Changes<'_> {
         self.stored.finish(id)
     }
 
-    /// Notifies the peers that the ceremony has failed, and deletes the ceremony's files.
     fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         // Report the failure only if the operators still agree on the suggested change `id`. If the change was called off, the suggestion
         // pool already shows why.

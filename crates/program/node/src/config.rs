@@ -21,7 +21,6 @@ const DEFAULT_VALIDATOR_API_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv
 /// Does not implement `Debug`, because beacon node URLs and headers may contain secrets.
 #[derive(Clone)]
 pub struct Config {
-    /// The node's directory, with the cluster lock and the slashing ledger.
     pub data: DataDirectory,
     /// The file that holds the node's secp256k1 identity key.
     pub private_key_file: PathBuf,
@@ -43,7 +42,6 @@ pub struct Config {
     /// The consensus and execution client software of each beacon node as declared by the operator, in the order of
     /// [`Config::all_beacon_node_endpoints`]. May have fewer entries than there are endpoints.
     pub beacon_node_clients: Vec<Clients>,
-    /// Extra HTTP headers to send with beacon node requests.
     pub beacon_node_headers: Vec<(String, String)>,
     /// The timeout for a request to one beacon node. If `None`, the node waits until the response is no longer useful.
     pub beacon_node_timeout: Option<Duration>,
@@ -56,7 +54,6 @@ pub struct Config {
     pub validator_keys_dir: Option<PathBuf>,
     /// The passphrase of keystores that have no password file.
     pub validator_keys_passphrase: Option<custody::Passphrase>,
-    /// Remote signers that hold some or all of this node's key shares.
     pub remote_signers: Vec<RemoteSignerConfig>,
     /// The length in epochs of the doppelganger check. If the key shares were split from existing validator keys, the node watches on its
     /// first start for another client that still attests with the original keys. 0 disables the check.
@@ -71,15 +68,12 @@ pub struct Config {
     /// Set this if the node's validator client can only sign full blocks. To keep messages small, the cluster normally agrees on a blinded
     /// block even if it was built locally. While a node with this setting is connected, all nodes send locally built blocks in full.
     pub full_blocks: bool,
-    /// The listen address for the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
-    /// Where to send alerts.
     pub alerts: telemetry::alerts::Config,
     /// The TCP listen addresses for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
     /// The external addresses at which peers reach this node, if they differ from the listen addresses.
     pub p2p_external: Vec<String>,
-    /// The addresses to listen on for peers over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
     /// Whether to request that the router forward the P2P port to this machine.
     pub p2p_port_mapping: bool,
@@ -108,7 +102,6 @@ pub struct Config {
     /// Which beacon node requests to send besides those that duties need, for example to fetch rewards. The choices are none, only those
     /// that need no historical beacon state, or all.
     pub optional_requests: OptionalRequests,
-    /// The nickname that this node's peers see.
     pub nickname: String,
     /// The name that identifies this node's cluster when the operator manages nodes in several clusters with `phalanx fleet`. It is the
     /// name of the node's data directory. `None` for a standalone node.
@@ -119,8 +112,8 @@ pub struct Config {
     /// database, so a missing one is then expected and the node may create it. Ignored if Phalanx has already run here, because its
     /// database should then exist.
     pub is_after_charon: bool,
-    /// Whether to skip the startup check that asks the peers if the slashing protection database (ledger) is an outdated copy. The operator
-    /// sets this with `--trust-ledger`, to confirm that the database is up to date.
+    /// Whether to skip the startup check that asks the peers if the ledger is an outdated copy. The operator sets this with
+    /// `--trust-ledger`, to confirm that the database is up to date.
     ///
     /// Ignored if the data directory records that the database came from `phalanx restore`, or was created in a migration from Charon. Such
     /// a database may be missing signatures, so the check still runs.
@@ -134,7 +127,6 @@ pub struct Config {
     pub wallets_verified: bool,
     /// Start even if the lock's hashes and signatures do not verify.
     pub no_verify: bool,
-    /// The version that peers and dashboards see.
     pub version: String,
     /// The commit that this program was built from: 7 hex digits, or `unknown`.
     pub git_hash: String,
@@ -165,7 +157,6 @@ pub enum OptionalRequests {
 /// This type has no `Debug`, because the address may hold a password.
 #[derive(Clone)]
 pub struct SwitchKeyManager {
-    /// The URL of the keymanager API.
     pub address: Url,
     /// The file with the API's bearer token, if it requires one.
     pub token_file: Option<PathBuf>,
@@ -183,7 +174,6 @@ impl Config {
         self.builder_api.unwrap_or_else(|| store::builders::read_learned_setting(&self.data))
     }
 
-    /// The path of the validator client's proposer config.
     pub(crate) fn proposer_config_path(&self) -> PathBuf {
         self.proposer_config_file.clone().unwrap_or_else(|| self.data.path(store::names::PROPOSER_CONFIG))
     }
@@ -240,7 +230,6 @@ impl Config {
         ]
     }
 
-    /// Returns the paths of the files that a cluster change replaces.
     pub fn replaced_paths(&self) -> store::lock_rotation::NodePaths {
         store::lock_rotation::NodePaths::new(&self.data, self.validator_keys_dir.as_deref())
     }

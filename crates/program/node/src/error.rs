@@ -10,11 +10,8 @@ use error_help::{Explain, Explanation};
 pub enum Error {
     /// The TLS files of the validator API cannot be used.
     Tls(#[from] beacon::server::TlsError),
-    /// A flag has an invalid value.
     Setting {
-        /// The name of the command-line flag.
         flag: &'static str,
-        /// Why the value is invalid.
         why: Explanation,
     },
     /// No beacon node matches the chain configuration, such as the genesis and fork schedule, that this node has saved in its data
@@ -22,30 +19,23 @@ pub enum Error {
     OtherChain {
         /// How each beacon node's chain differs from the chain configuration that this node has saved.
         cause: beacon::Error,
-        /// The file that stores the chain constants.
         path: PathBuf,
     },
-    /// A request to the beacon nodes failed.
     Beacon(#[from] beacon::Error),
     /// Nothing could sign for this node: the validator API is disabled, and there are no keystores or remote signers.
     NothingSigns,
-    /// One of the node's components exited unexpectedly.
     PartEnded {
-        /// A human-readable name for the component.
         part: &'static str,
     },
     /// The node shut down cleanly and must be restarted.
     RestartNeeded {
-        /// The change that requires the restart.
         reason: crate::restart::RestartReason,
     },
-    /// The operator has left this cluster.
     Left,
     /// P2P networking failed to start.
     Network(#[from] net::Error),
     /// An address cannot be bound.
     Listen(#[from] net::peers::ListenError),
-    /// A peer-related flag has an invalid value.
     Peers(#[from] net::peers::SettingError),
     /// A keystore or a remote signer cannot be used.
     Signer(#[from] custody::Error),
@@ -57,7 +47,6 @@ pub enum Error {
     Confinement(std::io::Error),
     /// The node must run in the sandbox, but the system does not support it.
     MustBeConfined {
-        /// Why the sandbox is unavailable.
         why: String,
         /// Whether the requirement comes from the flag `--require-confinement`. If false, the node must use the sandbox because it did so
         /// on an earlier start.

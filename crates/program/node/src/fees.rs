@@ -164,7 +164,6 @@ impl FeeChanges {
     }
 }
 
-/// Runs `work` on the fee state in the blocking thread pool, and returns the state along with the result.
 async fn run_blocking<T: Send + 'static>(
     mut state: FeeState,
     work: impl FnOnce(&mut FeeState) -> T + Send + 'static,

@@ -8,7 +8,6 @@ use eth::{Graffiti, PublicKeyBytes};
 
 use crate::Error;
 
-/// The entries of the setting.
 #[derive(Default)]
 struct Entries {
     by_key: BTreeMap<GroupKey, Graffiti>,

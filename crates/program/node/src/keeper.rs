@@ -1,5 +1,5 @@
-//! The keeper is the process that holds the key shares, the passphrase and the slashing protection database (the ledger). It serves
-//! requests from the node, which runs the network code (docs/protocol/keeper.md).
+//! The keeper is the process that holds the key shares, the passphrase and the ledger. It serves requests from the node, which runs the
+//! network code (docs/protocol/keeper.md).
 //!
 //! ```text
 //!   phalanx run ── Keeper ◄────── requests ────────────── the node: libp2p, HTTP, the engine, the identity key
@@ -398,7 +398,6 @@ impl Keeper {
         Ok(startup_checks)
     }
 
-    /// Decrypts the keystores on a new thread, which publishes its progress in `self.decryption`.
     fn decrypt_in_background(&self, keystores: Keystores) {
         self.urgent_validators.get_or_init(|| keystores.urgent_validators());
         let sender = self.decryption.clone();
@@ -562,7 +561,6 @@ pub(crate) fn begins_after_charon(config: &Config) -> Result<bool, Error> {
     Ok(config.is_after_charon && ledger_setup::trace_of_phalanx(&config.data)?.is_none())
 }
 
-/// Returns each validator's public key, with this node's public share of that key.
 fn own_public_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareKey)>, Error> {
     let share_index = lock.share_index(&key.public_key()).map_err(refused)?;
     let position = usize::from(share_index.number()) - 1;

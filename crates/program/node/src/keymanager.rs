@@ -28,7 +28,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum backoff after a failed import: one mainnet slot.
 const MAX_BACKOFF: Duration = Duration::from_secs(12);
 
-/// The error from a failed keystore import.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Tracks which sets of keystores have so far failed to import through the keymanager API. There are two possible entries: `"present"` for
@@ -116,7 +115,6 @@ impl Delivery {
         }
     }
 
-    /// Imports the key shares that the keymanager is missing, and returns how many there were.
     async fn import(&self, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<usize, Failure> {
         // A client may write a new token when it restarts.
         let token = self.manager.token_file.as_deref().map(Passphrase::read).transpose()?;

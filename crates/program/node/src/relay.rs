@@ -19,11 +19,8 @@ use crate::process::{OpenFiles, listen};
 
 /// The operator's configuration of a P2P relay.
 pub struct RelayOptions {
-    /// The relay's identity.
     pub key: NodeKey,
-    /// The addresses to listen on over TCP.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
-    /// The addresses to listen on over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
     /// The external addresses at which nodes reach the relay, if they differ from the listen addresses.
     pub p2p_external: Vec<String>,
@@ -31,7 +28,6 @@ pub struct RelayOptions {
     pub http_address: SocketAddr,
     /// The listen address for metrics, or `None` to disable them.
     pub monitoring_address: Option<SocketAddr>,
-    /// Limits on the resources that the relay provides to nodes.
     pub limits: RelayLimits,
 }
 

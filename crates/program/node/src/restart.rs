@@ -67,7 +67,6 @@ impl RestartRequest {
         }
     }
 
-    /// The reason, if a restart was requested.
     pub(crate) fn reason(&self) -> Option<RestartReason> {
         self.reason.get().copied()
     }

@@ -57,7 +57,6 @@ pub(crate) struct Components {
     pub(crate) chain: ChainClient,
     pub(crate) ledger: CustodyHandle,
     pub(crate) exits: ExitStore,
-    /// Persists selection proofs across restarts.
     pub(crate) selections: SelectionStore,
     /// The partial selection proofs that an earlier run of the node saved to disk, each set with the peer that signed it.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
@@ -89,7 +88,6 @@ pub(crate) struct Components {
 /// The event loop that owns the duty engine, feeds it inputs and executes its outputs.
 pub(crate) struct Runtime {
     parts: Components,
-    /// The response channel for each pending validator client request.
     waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
     /// The peer's query that the duty engine is currently handling, with the channel for the response.
@@ -98,7 +96,6 @@ pub(crate) struct Runtime {
     /// of its own slashing protection database.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
-    /// When the runtime was created.
     began: duty::Time,
     withheld: Option<Reason>,
     start_check: Option<StartCheck>,
@@ -267,7 +264,6 @@ impl Runtime {
         self.note_clock();
     }
 
-    /// Feeds the engine one input and executes its outputs.
     fn feed_engine(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
         let Components { engine, clock, recorder, chain, .. } = &mut self.parts;
         if let Input::FeeRecipients(changed) = &input {

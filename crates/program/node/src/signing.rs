@@ -264,7 +264,6 @@ impl Permits for ClientPermits {
     }
 }
 
-/// Adapts the node's clock for the built-in validator client.
 #[derive(Debug)]
 struct ClientClock(Clock);
 

@@ -166,7 +166,6 @@ fn log_sandbox(unconfined_reason: Option<&UnconfinedReason>) {
     }
 }
 
-/// Returns the dashboard URL to open in a browser on this machine.
 fn dashboard_url(mut address: SocketAddr) -> String {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {

@@ -88,7 +88,6 @@ impl Status {
         *self.chain_validators.lock() = validators;
     }
 
-    /// The cluster's validators on the chain.
     pub(crate) fn chain_validators(&self) -> Arc<Vec<Validator>> {
         Arc::clone(&self.chain_validators.lock())
     }

@@ -27,7 +27,6 @@ pub(crate) fn no_keeper() -> crate::keeper::link::Link {
     crate::keeper::link::Link::new(|_| panic!("the keeper is asked"))
 }
 
-/// A ledger in memory that knows these validators.
 pub(crate) fn in_memory(validators: &[GroupKey]) -> Custody {
     let store = slashing::MemoryStore::new(eth::Root([7; 32]));
     let mut ledger = Ledger::open(store).expect("an empty store opens");

@@ -5,7 +5,6 @@ use std::time::Duration;
 use https::execution::Rpc;
 use telemetry::metrics::Metrics;
 
-/// The interval between requests for the execution client's version.
 const BETWEEN_VERSIONS: Duration = Duration::from_secs(600);
 
 /// Polls the execution client's version for the metrics, since it may be upgraded while the node runs. Never returns.

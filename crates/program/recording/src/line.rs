@@ -379,7 +379,6 @@ impl Line {
     }
 }
 
-/// The decoded content of a line in a recording.
 pub(super) enum Recorded {
     Input(Input),
     /// The slashing protection database allowed these validators to sign for this duty.

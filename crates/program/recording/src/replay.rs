@@ -29,41 +29,25 @@ use super::schema::{Bytes, Cluster, Entry, Header};
 pub enum ReplayError {
     /// A file cannot be read.
     #[error("cannot read {}: {cause}", path.display())]
-    Read {
-        /// The path of the file.
-        path: PathBuf,
-        /// The underlying I/O error.
-        cause: std::io::Error,
-    },
+    Read { path: PathBuf, cause: std::io::Error },
     /// A line of the file being replayed is corrupt, or was written by another program.
     #[error("{} line {line}: {why}", path.display())]
     Line {
-        /// The path of the recording.
         path: PathBuf,
         /// The line number, starting at 1.
         line: usize,
-        /// Why the line is invalid.
         why: String,
     },
-    /// The recording uses an unsupported format version.
     #[error("{} uses format {found}, but this version reads formats 2 to {FORMAT}: replay it with the version that wrote it", path.display())]
-    Format {
-        /// The path of the recording.
-        path: PathBuf,
-        /// The format version found in the file.
-        found: u32,
-    },
+    Format { path: PathBuf, found: u32 },
 }
 
 /// One step of a replay: an input, and the outputs that the engine produced for it.
 pub struct Step<'a> {
-    /// When the input arrived.
     pub at: Time,
-    /// A one-line description of the input.
     pub input: String,
     /// The number of inputs that the recorder dropped before this one.
     pub lost: u64,
-    /// The engine's outputs for this input.
     pub outputs: &'a [Output],
     /// True if the replayed input is only routine heartbeat traffic: a peer's periodic status message arrived unchanged, or it was time for
     /// this node to send its own.
@@ -71,7 +55,6 @@ pub struct Step<'a> {
     /// Whether the cluster is known to use the fast protocol, Phalanx's extension of Charon's consensus protocol
     /// (docs/protocol/fast-protocol.md). That requires all peers to support it.
     pub is_fast: bool,
-    /// The chain's configuration.
     pub spec: &'a Spec,
     engine: &'a Engine,
 }

@@ -149,7 +149,6 @@ pub(super) struct Cluster {
     /// The nodes' public keys, by operator.
     pub(super) peers: Vec<Bytes>,
     pub(super) threshold: usize,
-    /// Each validator's public key and fee recipient.
     pub(super) validators: Vec<(PublicKeyBytes, Address)>,
 }
 
@@ -168,7 +167,6 @@ fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
     *number == N::default()
 }
 
-/// A byte string, serialized as hex.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bytes(#[serde(with = "const_hex")] pub(crate) Vec<u8>);
 
@@ -409,7 +407,6 @@ pub(super) type Mark = (Option<(Epoch, Epoch)>, Option<Slot>);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Granted(pub(crate) Vec<PublicKeyBytes>);
 
-/// The duties of an epoch.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Duties {
     pub(super) epoch: Epoch,

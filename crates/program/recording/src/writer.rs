@@ -54,15 +54,11 @@ const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
 pub struct RecorderConfig {
-    /// The node's directory.
     pub data: DataDirectory,
     /// How many minutes each file covers before it is rotated. 0 disables recording.
     pub minutes: u64,
-    /// The version of this program.
     pub version: String,
-    /// This node's position among the operators.
     pub me: PeerIndex,
-    /// Whether the operator accepts blocks from builders.
     pub takes_builders: bool,
     /// The minimum builder bid, in Gwei.
     pub min_bid_gwei: u64,
@@ -78,18 +74,14 @@ pub struct RecorderConfig {
     pub barred: std::collections::BTreeSet<cluster::GroupKey>,
     /// The validators that the doppelganger check covers. `None` stands for all.
     pub unchecked: Option<std::collections::BTreeSet<cluster::GroupKey>>,
-    /// Whether the engine runs the gap check.
     pub checks_gaps: bool,
-    /// The last epoch in which the node has attested.
     pub last_attested: Option<eth::Epoch>,
     /// The duty engine's consensus rules. The recording stores only the two configurable ones: whether the node supports Phalanx's own
     /// consensus protocol besides Charon's, and whether its validator client needs unblinded blocks.
     pub rules: ConsensusRules,
     /// Each beacon node's role (main, fallback or spare), and how many must agree on an attestation's source and target.
     pub beacon_nodes: BeaconRules,
-    /// When the engine started.
     pub began: Time,
-    /// The chain's configuration.
     pub spec: Arc<Spec>,
     /// The cluster lock, which lists the cluster's validators and the public keys of their key shares.
     pub lock: Arc<cluster::Lock>,
@@ -173,7 +165,6 @@ struct Open {
     large_line_at: Option<Time>,
 }
 
-/// Starts a new zstd frame at the end of the file.
 fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
     let mut output = Encoder::new(file, LEVEL)?;
     output.include_checksum(true)?;

@@ -7,8 +7,8 @@
 //! The archive stores each file under its standard name in a node's directory, wherever the settings had put it. docs/operate/restore.md
 //! lists the contents.
 //!
-//! The slashing protection database (ledger) is not copied whole. A backup has only each validator's highest signed slot and epochs, and
-//! the key shares' expiry epoch if one is set.
+//! The ledger is not copied whole. A backup has only each validator's highest signed slot and epochs, and the key shares' expiry epoch if
+//! one is set.
 
 mod archive;
 mod collect;

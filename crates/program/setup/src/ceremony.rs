@@ -62,10 +62,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// time to move the new keystores to their signers. If they abandon the change instead, they need time to remove that record.
 pub const SPARE_EPOCHS: u64 = 2;
 
-/// This node's configuration for a ceremony.
 #[derive(Clone)]
 pub struct Options {
-    /// What the ceremony creates, and which operators take part.
     pub plan: Plan,
     /// The path of the journal, a log of the key ceremony's inputs from which a restarted node resumes. It exists until the ceremony is
     /// over.
@@ -79,7 +77,6 @@ pub struct Options {
     pub passphrase: Option<custody::Passphrase>,
     /// The minor version of Charon whose ceremony protocol is used. All operators must use the same.
     pub charon_version: CharonVersion,
-    /// This node's name among its peers.
     pub nickname: String,
     /// The addresses to listen on for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
@@ -146,7 +143,6 @@ pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -
 pub enum Progress {
     /// The ceremony has reached a new stage, or the set of peers that it is waiting for has changed.
     Waiting {
-        /// The stage that this node has reached in the key ceremony.
         stage: Stage,
         /// The operators that this node is waiting for. Empty while this node itself is working.
         missing: Vec<OperatorName>,
@@ -156,11 +152,9 @@ pub enum Progress {
         /// When this node stops waiting, in Unix seconds.
         until: u64,
     },
-    /// A peer refuses to take part with this node.
     Refused {
         /// The peer that is connected, but is in a different key ceremony or in none.
         peer: OperatorName,
-        /// The reason, as given by the peer or determined by this node.
         why: String,
     },
     /// Reported at shutdown if this node is stopped after storing its key shares, but before the key ceremony's last stage. Other operators
@@ -175,9 +169,7 @@ pub enum Progress {
     GaveUp {
         /// Whether this node already has the new cluster lock with every operator's signature.
         is_finished: bool,
-        /// The peer that aborted.
         peer: OperatorName,
-        /// The reason that the peer gave.
         why: String,
     },
 }

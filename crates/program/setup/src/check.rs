@@ -43,27 +43,21 @@ pub struct Config {
     pub fallback_beacon_node_endpoints: Vec<Url>,
     /// Rate-limited beacon nodes, used only when no other one is healthy.
     pub spare_beacon_node_endpoints: Vec<Url>,
-    /// HTTP headers to send to beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
-    /// The timeout for a request to one beacon node.
     pub beacon_node_timeout: Duration,
     /// The directory of this node's keystores, if the node signs with its own key shares.
     pub validator_keys_dir: Option<PathBuf>,
     /// The passphrase of keystores that have no password file.
     pub validator_keys_passphrase: Option<custody::Passphrase>,
-    /// Remote signers that hold some or all of this node's key shares.
     pub remote_signers: Vec<RemoteSignerConfig>,
     /// The length of a doppelganger check in epochs, or zero for no check.
     pub doppelganger_epochs: u64,
-    /// The address of the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
     /// The addresses to listen on for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
-    /// The addresses to listen on for peers over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
     /// Peer addresses that override those in the lock.
     pub p2p_peers: Vec<PeerAddress>,
-    /// Whether to accept blocks from builders.
     pub builder_api: bool,
     /// The builders that this operator has configured, in addition to the cluster's builder list.
     pub own_builders: Vec<cluster::builders::Builder>,

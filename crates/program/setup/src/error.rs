@@ -9,14 +9,11 @@ use error_help::{Explain, Explanation};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
-    /// A flag has an invalid value.
     Setting {
         /// The command-line flag whose value is invalid.
         flag: &'static str,
-        /// Why the flag's value is invalid.
         why: Explanation,
     },
-    /// A request to the beacon nodes failed.
     Beacon(#[from] beacon::Error),
     /// A request to a validator client's keymanager API failed, or the API rejected a keystore.
     KeyManager {
@@ -27,12 +24,10 @@ pub enum Error {
     },
     /// A local problem, such as a corrupt file, prevents this node from taking part in a key ceremony.
     Ceremony {
-        /// The cause, and what to do.
         why: Explanation,
     },
     /// A key ceremony failed before any operator could complete it, so nobody has new key shares.
     CeremonyFailed {
-        /// The peers at fault, and the cause.
         why: String,
     },
     /// The key ceremony failed on this node after this node had signed the new cluster lock, so other operators may have completed the
@@ -49,16 +44,13 @@ pub enum Error {
     },
     /// The operators could not agree on a new cluster.
     Joining {
-        /// The cause, with what to do.
         why: Explanation,
     },
-    /// The operator stopped a ceremony.
     CeremonyStopped,
     /// Timed out waiting for other operators during a ceremony.
     CeremonyOverdue {
         /// The names of the operators that this node was waiting for.
         missing: String,
-        /// How long this node has waited.
         waited: Duration,
     },
     /// P2P networking failed to start.

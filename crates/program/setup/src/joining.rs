@@ -48,7 +48,6 @@ const FAREWELL: Duration = Duration::from_secs(60);
 /// This node's network settings and nickname during cluster setup.
 #[derive(Clone, Debug, Default)]
 pub struct Connection {
-    /// Where to listen for peers.
     pub listen: Vec<SocketAddr>,
     /// The addresses at which others reach this node, if they differ from `listen`. Each is `host:port` or a multiaddr.
     pub external: Vec<String>,
@@ -71,7 +70,6 @@ pub struct AgreedDefinition {
     pub definition: Definition,
     /// The Ethereum network on which the cluster will run, such as mainnet.
     pub network: Network,
-    /// The addresses of the other nodes.
     pub peers: Vec<PeerAddress>,
     /// The P2P relays through which to reach the other nodes: those configured on this node, and those of the operator who created the
     /// cluster.
@@ -135,7 +133,6 @@ fn failed(why: impl Into<Explanation>) -> Error {
     Error::Joining { why: why.into() }
 }
 
-/// Builds the cluster definition from the cluster's settings, `params`, and the ENR of each node in `members`.
 fn definition(params: &ClusterParams, members: &[Member]) -> Result<Definition, Error> {
     let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
     let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;

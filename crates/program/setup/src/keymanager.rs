@@ -23,7 +23,6 @@ const MAX_BYTES: usize = 32 << 20;
 /// The URL and credentials of a validator client's keymanager API, through which keystores are imported.
 #[derive(Clone)]
 pub struct KeyManager {
-    /// The URL of the client's keymanager API.
     pub address: Url,
     /// The bearer token for the API. Web3Signer needs no token.
     pub token: Option<Zeroizing<String>>,

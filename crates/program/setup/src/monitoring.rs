@@ -15,17 +15,9 @@ use reqwest::StatusCode;
 #[error("{}", self.explain())]
 pub enum Error {
     /// The status of a running node cannot be fetched.
-    NoStatus {
-        /// The node's monitoring address.
-        address: SocketAddr,
-        /// The cause.
-        why: String,
-    },
+    NoStatus { address: SocketAddr, why: String },
     /// The node is running, but has no status yet because it is still waiting for a beacon node.
-    Waiting {
-        /// The node's monitoring address.
-        address: SocketAddr,
-    },
+    Waiting { address: SocketAddr },
 }
 
 impl Explain for Error {

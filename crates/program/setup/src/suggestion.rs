@@ -133,7 +133,6 @@ pub fn new_addresses(groups: &[NewValidators]) -> Vec<ValidatorAddresses> {
     groups.iter().map(addresses).collect()
 }
 
-/// Returns the withdrawal address and fee recipient of each imported validator.
 pub fn imported_addresses(import: &Import) -> Vec<ValidatorAddresses> {
     let addresses = |validator: &ImportedValidator| ValidatorAddresses {
         withdrawal: validator.withdrawal.into(),
@@ -170,13 +169,11 @@ fn exiting(lock: &Lock, validators: &[Exiting]) -> String {
     validators.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the abbreviated public key of the validator at this position in the lock.
 fn short_key(lock: &Lock, position: u32) -> String {
     let key = lock.validators.get(position as usize).map(|validator| validator.group_key.to_string());
     format!("{:.10}…", key.unwrap_or_default())
 }
 
-/// Describes each builder in the `new` list and how it changes, followed by the builders that are removed.
 pub fn builders(present: &BuilderList, new: &BuilderList) -> Vec<String> {
     let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
     for previous in &present.builders {
@@ -354,7 +351,6 @@ pub fn whole_keys(before: &Definition, after: &Definition, roster: &Roster) -> V
     warnings
 }
 
-/// Formats the operators as a list for use in a sentence.
 pub fn names(operators: &BTreeSet<PeerIndex>, roster: &Roster) -> String {
     listed(&roster.names(operators.iter().map(|operator| operator.0.into())))
 }

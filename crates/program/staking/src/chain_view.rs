@@ -23,7 +23,6 @@ pub use beacon::api::{Validator, ValidatorStatus};
 pub struct Endpoints {
     /// The base URLs of the Beacon API servers, usually beacon nodes, in order of preference.
     pub urls: Vec<Url>,
-    /// Headers for every request.
     pub headers: Vec<(String, String)>,
     /// The timeout for each request.
     pub timeout: Duration,
@@ -32,9 +31,7 @@ pub struct Endpoints {
 /// A snapshot of the chain's configuration and the cluster's validators, with a client for further requests.
 pub struct ChainView {
     pub(crate) client: Client,
-    /// The chain's configuration.
     pub spec: Spec,
-    /// The cluster's validators that are on the chain.
     pub validators: BTreeMap<GroupKey, Validator>,
 }
 
@@ -77,7 +74,6 @@ impl ChainView {
         Ok(validators.into_iter().map(|validator| (GroupKey(validator.pubkey), validator)).collect())
     }
 
-    /// The current epoch.
     pub fn epoch(&self) -> Epoch {
         EpochClock::of(&self.spec).current_epoch()
     }

@@ -2,7 +2,6 @@
 
 use eth::Address;
 
-/// The deposit contract of mainnet and Hoodi.
 pub(crate) const DEPOSIT_CONTRACT: Address = address("00000000219ab540356cBB839Cbe05303d7705Fa");
 
 /// `WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS` of EIP-7002.

@@ -3,7 +3,6 @@
 /// Why the state of the cluster's validators cannot be read or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request to the beacon nodes failed.
     #[error("{0}")]
     Beacon(#[from] beacon::Error),
     /// An execution node cannot be used.

@@ -21,7 +21,6 @@ const MAX_BYTES: usize = 16 << 20;
 /// The files are world-readable, because the node and the command that releases the brake may run as different users.
 const MODE: u32 = 0o644;
 
-/// The content of `brake.json`.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct Causes {
     validators: BTreeSet<ValidatorIndex>,
@@ -29,7 +28,6 @@ struct Causes {
     evidence: BTreeSet<Evidence>,
 }
 
-/// The content of `brake-acknowledged.json`.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct Acknowledged {
     validators: BTreeSet<ValidatorIndex>,
@@ -105,18 +103,10 @@ pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
     Ok(files.into_iter().flatten().collect())
 }
 
-/// Stores the record's slashed validators and evidence.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn write_causes(data: &DataDirectory, record: &BrakeRecord) -> Result<(), Error> {
     json_file::write(&data.path(names::BRAKE), &Causes::of(record), MODE)
 }
 
-/// Stores the record's acknowledgements.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn write_acknowledged(data: &DataDirectory, record: &BrakeRecord) -> Result<(), Error> {
     json_file::write(&data.path(names::BRAKE_ACKNOWLEDGED), &Acknowledged::of(record), MODE)
 }

@@ -14,10 +14,6 @@ pub fn read(data: &DataDirectory) -> BuilderList {
     list.filter(|list| list.check().is_ok()).unwrap_or_default()
 }
 
-/// Replaces the stored list of builders.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
     json_file::write(&data.path(names::BUILDERS), list, 0o644)
 }

@@ -18,7 +18,6 @@ use crate::{DataDirectory, Error, directory, names};
 /// The maximum size of `chain.json`, which stores the chain's constants and fork schedule. It is normally about 8 kB.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// The stored constants and forks of one node's chain.
 #[derive(Clone, Debug)]
 pub struct ChainFile {
     path: PathBuf,
@@ -45,7 +44,6 @@ impl ChainFile {
         ChainFile { path: data.path(names::CHAIN) }
     }
 
-    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }

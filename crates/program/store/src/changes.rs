@@ -50,7 +50,6 @@ pub struct StoredPool {
 #[derive(Debug)]
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
-/// Returns the directory that stores the suggested changes to the cluster whose lock has this hash.
 pub fn directory_of(data: &DataDirectory, lock_hash: eth::Root) -> PathBuf {
     data.path(names::CHANGES).join(Id(lock_hash).hex())
 }

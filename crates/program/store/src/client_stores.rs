@@ -2,14 +2,11 @@
 
 use std::path::Path;
 
-/// A validator client's slashing protection database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientStore {
-    /// The client's name.
     pub client: &'static str,
     /// The command that writes the database's content as an EIP-3076 file.
     pub export: &'static str,
-    /// The names of the database's file or directory.
     names: &'static [&'static str],
 }
 
@@ -17,7 +14,6 @@ pub struct ClientStore {
 const PLACES: [&str; 4] = ["", "validators", "validator", "direct"];
 
 impl ClientStore {
-    /// The databases of the five main clients.
     pub const ALL: [ClientStore; 5] = [
         ClientStore {
             client: "Lighthouse",

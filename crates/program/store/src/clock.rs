@@ -48,7 +48,6 @@ impl Clock {
         clock
     }
 
-    /// Returns the current time.
     pub fn now(&self) -> Time {
         self.at(Instant::now())
     }

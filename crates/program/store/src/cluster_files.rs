@@ -26,13 +26,11 @@ use crate::formats::Format;
 
 pub use source::{load_cluster_file, load_definition, read_definition};
 
-/// The maximum size of a private key's file.
 const MAX_KEY_BYTES: usize = 4096;
 
 /// The locations of a node's cluster lock and key, and how much of the lock to verify.
 #[derive(Clone, Debug)]
 pub struct MembershipConfig {
-    /// The node's directory, with the cluster lock.
     pub data: DataDirectory,
     /// The node's secp256k1 key.
     pub private_key_file: PathBuf,
@@ -50,9 +48,7 @@ pub struct Membership {
     pub lock: Arc<Lock>,
     /// The secp256k1 private key that identifies this node to its peers. It is not a validator key.
     pub key: NodeKey,
-    /// This node's position among the operators.
     pub me: PeerIndex,
-    /// The index of this node's key shares.
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
@@ -101,17 +97,14 @@ impl Membership {
         })
     }
 
-    /// Returns the table of each validator's public key and the public keys of its key shares.
     pub fn key_table(&self) -> Arc<KeyTable> {
         Arc::clone(&self.keys)
     }
 
-    /// Returns the engine's configuration for each validator, taken from the cluster lock.
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         validators(&self.lock)
     }
 
-    /// Returns the public key of this node's share for each validator.
     pub fn shares(&self) -> Vec<(GroupKey, ShareKey)> {
         let own = usize::from(self.me.0);
         let shares = self.lock.validators.iter();
@@ -227,7 +220,6 @@ pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
     check_and_decode_keys(lock, no_checks, path)
 }
 
-/// Runs the given checks on the lock, and decodes the public keys of its validators.
 fn check_and_decode_keys(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
     let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
     let keys = keys.map_err(|error| invalid("cluster lock", path, error.explain()))?;

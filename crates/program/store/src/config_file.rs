@@ -8,7 +8,6 @@ use toml_writer::{ToTomlValue, TomlStringBuilder};
 
 use crate::{Error, cluster_files};
 
-/// The maximum size of a config file.
 pub const MAX_BYTES: usize = 1 << 20;
 
 /// The prefix of a file's headers, fallbacks or spares that belong only with the beacon nodes under [`PINNED_TO`].
@@ -22,7 +21,6 @@ pub const PINNED_TO: &str = "pinned-to";
 pub struct Entry {
     /// The key, spelled as a flag name.
     pub name: String,
-    /// The value, or the items of a list.
     pub items: Vec<String>,
 }
 
@@ -103,7 +101,6 @@ pub fn quoted(text: &str) -> String {
     TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
-/// Whether two paths lead to the same file or directory.
 pub fn is_same(one: &Path, other: &Path) -> bool {
     one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }

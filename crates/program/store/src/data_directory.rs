@@ -14,7 +14,6 @@ pub struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// Describes a data directory by the paths of its cluster lock and its slashing ledger.
     pub fn new(lock: impl Into<PathBuf>, ledger: impl Into<PathBuf>) -> DataDirectory {
         DataDirectory { lock: lock.into(), ledger: ledger.into() }
     }
@@ -24,12 +23,10 @@ impl DataDirectory {
         DataDirectory::new(directory.join(names::LOCK), directory.join(names::LEDGER))
     }
 
-    /// Returns the path of the cluster lock.
     pub fn lock(&self) -> &Path {
         &self.lock
     }
 
-    /// Returns the path of the slashing ledger.
     pub fn ledger(&self) -> &Path {
         &self.ledger
     }

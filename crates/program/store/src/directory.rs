@@ -22,13 +22,10 @@ pub use publish::{require_free, require_free_for_node};
 /// file to an operator who opens it.
 const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still attests with them.\n";
 
-/// Options for writing a new cluster.
 pub struct WriteOptions<'a> {
-    /// The signing history of the cluster's validators.
     pub history: &'a Interchange,
     /// Whether the shares were split from existing validator keys. Another client may then still have the whole keys.
     pub is_split: bool,
-    /// How strongly keystores are encrypted.
     pub protection: Protection,
     /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,
@@ -45,23 +42,18 @@ pub fn write_cluster(directory: &Path, cluster: &NewCluster, writing: WriteOptio
     publish(directory, Leftover::Refuse, |draft| write_nodes(draft, cluster, writing))
 }
 
-/// The content of one node's directory.
 pub struct NodeFiles<'a> {
-    /// The cluster lock.
     pub lock: &'a Lock,
     /// How many validators were created along with this lock, and so still need deposits. They are the last validators in the lock. For
     /// example, all validators of a new cluster count, but none after a resharing.
     pub new_validators: usize,
-    /// The network of the cluster.
     pub network: &'a Network,
-    /// The node's key.
     pub key: &'a NodeKey,
     /// The node's key shares, one per validator, in the order in which the cluster lock lists the validators.
     pub shares: &'a NodeShares,
     /// The validators' EIP-3076 signing history, which the node imports at its first start. If `None`, the node does not start until the
     /// operator imports one.
     pub history: Option<&'a Interchange>,
-    /// How strongly keystores are encrypted.
     pub protection: Protection,
     /// The passphrase of all keystores. Without a passphrase, each keystore gets a password file.
     pub passphrase: Option<&'a Passphrase>,

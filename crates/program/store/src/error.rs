@@ -11,11 +11,8 @@ use error_help::{About, Explain, Explanation};
 pub enum Error {
     /// A file cannot be read.
     Read {
-        /// The kind of file.
         what: &'static str,
-        /// The file's path.
         path: PathBuf,
-        /// The system's error.
         cause: io::Error,
         /// Advice shown if the file does not exist. For other I/O errors, the advice depends on the error kind.
         help: &'static str,
@@ -24,14 +21,11 @@ pub enum Error {
     Fetch {
         /// The address, without secrets.
         url: String,
-        /// Why the download failed.
         why: String,
     },
     /// A file cannot be written.
     Write {
-        /// The file's path.
         path: PathBuf,
-        /// The system's error.
         cause: io::Error,
     },
     /// A directory must be empty and is not.
@@ -39,20 +33,15 @@ pub enum Error {
         /// The directory that was expected to be empty.
         path: PathBuf,
     },
-    /// A file has invalid content.
     Invalid {
-        /// The kind of file.
         what: &'static str,
-        /// The file's path.
         path: PathBuf,
-        /// What is wrong with the file's content.
         why: Explanation,
     },
     /// The private key belongs to no operator of the cluster lock.
     ForeignKey {
         /// The path of the node's private key file, whose key matches no operator in the cluster lock.
         key: PathBuf,
-        /// The path of the cluster lock.
         lock: PathBuf,
         /// Why the node's key matches no operator in the cluster lock.
         why: String,
@@ -65,14 +54,11 @@ pub enum Error {
         threshold: usize,
         /// The lowest safe threshold.
         quorum: usize,
-        /// The number of operators.
         operators: usize,
     },
-    /// A flag has an invalid value.
     Setting {
         /// The name of the command-line flag with the invalid value, such as `--lock-file`.
         flag: &'static str,
-        /// What is wrong.
         why: Explanation,
     },
     /// There is no slashing ledger at the configured path, but there is one beside the cluster lock.
@@ -84,14 +70,10 @@ pub enum Error {
     },
     /// There is no slashing protection database, and no `signing-history.json` (EIP-3076) from which to create one.
     NoLedger {
-        /// The path at which the slashing protection database was expected.
         path: PathBuf,
     },
-    /// The signing history of a validator is unknown.
     NoHistory {
-        /// The path of the slashing protection database.
         path: PathBuf,
-        /// The validator whose history is unknown.
         key: cluster::GroupKey,
     },
     /// A signing history file was not imported, because it cannot be renamed to mark it as imported.
@@ -116,7 +98,6 @@ pub enum Error {
     },
     /// The path is a broken symbolic link or an invalid name, so no directory can be created there.
     NoPlace {
-        /// The path at which the output directory was to be created.
         path: PathBuf,
     },
     /// The operator interrupted the command while it was writing a directory.
@@ -142,15 +123,12 @@ pub enum Error {
     /// A command failed to read the slashing protection database through the running node. A running node locks the database file, so other
     /// processes have to request the contents from that node.
     LedgerRead {
-        /// The path of the slashing protection database.
         ledger: PathBuf,
-        /// The cause, and what to do.
         why: Explanation,
     },
     /// A key ceremony that changes the cluster failed to read or set the expiry of the old key shares in the slashing protection database,
     /// for example because the node is not responding. The expiry is the last epoch in which those shares may sign.
     LedgerControl {
-        /// The path of the ledger.
         ledger: PathBuf,
         /// The hash of the cluster lock whose key shares the key ceremony is replacing. The slashing protection database must belong to
         /// this lock.

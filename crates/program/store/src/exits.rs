@@ -99,10 +99,6 @@ impl ExitStore {
         }
     }
 
-    /// Stores one exit.
-    ///
-    /// # Errors
-    /// The exit's file cannot be written.
     pub fn write(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
         let path = self.path(key, exit.message.epoch);
         if read(&path).is_ok_and(|stored| stored == exit) {
@@ -233,7 +229,6 @@ impl ExitStore {
         }
     }
 
-    /// Whether a file exists for the voluntary exit of validator `key` with exit epoch `epoch`.
     pub fn has(&self, key: &GroupKey, epoch: Epoch) -> bool {
         self.path(key, epoch).exists()
     }

@@ -137,7 +137,6 @@ pub fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
     serde_json::to_vec_pretty(&entries).expect("registrations are representable in JSON")
 }
 
-/// Returns each validator's registration as the cluster lock has it.
 pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
     let of_validator = |validator: &cluster::Validator| {
         let registration = validator.builder_registration.map(|registration| registration.message);
@@ -218,7 +217,6 @@ pub fn newest(
     newest
 }
 
-/// Returns the signing root of a registration.
 pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }

@@ -25,7 +25,6 @@ pub struct Format {
 }
 
 impl Format {
-    /// A cluster lock.
     pub const LOCK: Format =
         Format::new("a cluster lock", &[&["cluster_definition"], &["distributed_validators"]]);
     /// The format of a cluster definition file, which specifies a cluster's operators and settings before its keys are generated.
@@ -42,22 +41,18 @@ impl Format {
             &["slashingProtection"],
         ],
     );
-    /// The partial deposit signatures written by `phalanx deposit sign`.
     pub const PARTIAL_DEPOSITS: Format =
         Format::new("a `phalanx deposit sign` file", &[&["share_index", "deposits"]]);
     /// The partial signatures for a fee recipient change, written by `phalanx fee-recipient sign`.
     pub const PARTIAL_FEES: Format =
         Format::new("a `phalanx fee-recipient sign` file", &[&["share_index", "registrations"]]);
-    /// A partial exit signature, written by `phalanx exit sign`.
     pub const PARTIAL_EXIT: Format =
         Format::new("a `phalanx exit sign` file", &[&["public_key", "share_index"]]);
-    /// A signed voluntary exit in the Beacon API's format.
     pub const COMPLETE_EXIT: Format =
         Format::new("a fully signed exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
     /// The JSON output of a `phalanx validators` subcommand, which lists wallet transactions such as top-ups or withdrawals.
     pub const TRANSACTIONS: Format =
         Format::new("a `phalanx validators … --json` file", &[&["\"transactions\""]]);
-    /// The deposit file of the staking launchpad.
     pub const DEPOSITS: Format = Format::new("a deposit data file", &[&["withdrawal_credentials"]]);
 
     /// All recognised file formats, in the order in which `Format::of` searches a file for their identifying keywords. A file of one format
@@ -82,7 +77,6 @@ impl Format {
         Format { name, words }
     }
 
-    /// Guesses a file's format from the keywords in it.
     pub fn of(file: &[u8]) -> Option<Format> {
         // Ignore bytes that can appear in the middle of a keyword. UTF-16 adds zero bytes, wrapping adds line breaks, and quoting adds
         // backslashes.

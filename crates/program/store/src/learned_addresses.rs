@@ -30,10 +30,6 @@ impl LearnedAddresses {
         json_file::read_if_intact(&data.path(names::LEARNED_ADDRESSES), MAX_BYTES).unwrap_or_default()
     }
 
-    /// Replaces the stored addresses.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub fn write(&self, data: &DataDirectory) -> Result<(), Error> {
         json_file::write(&data.path(names::LEARNED_ADDRESSES), self, 0o644)
     }

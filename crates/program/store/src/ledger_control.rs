@@ -26,8 +26,7 @@ use crate::ledger_setup::exists;
 use crate::{DataDirectory, Error};
 
 /// A client for reading and setting the expiry of a node's key shares: the last epoch in which they may sign. The expiry is stored in the
-/// node's slashing protection database (the ledger), and a key ceremony sets it when it replaces the shares. The node may be running or
-/// stopped.
+/// node's ledger, and a key ceremony sets it when it replaces the shares. The node may be running or stopped.
 #[derive(Clone, Debug)]
 pub struct LedgerControl {
     /// The node's data directory, which gives the path of its slashing protection database.

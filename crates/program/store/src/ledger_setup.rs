@@ -71,8 +71,8 @@ pub fn missing(data: &DataDirectory) -> Error {
     Error::NoLedger { path }
 }
 
-/// Opens or creates the slashing protection database (the ledger), and imports any EIP-3076 signing history files that are waiting in the
-/// data directory. Each file is then renamed to mark it as imported.
+/// Opens or creates the ledger, and imports any EIP-3076 signing history files that are waiting in the data directory. Each file is then
+/// renamed to mark it as imported.
 ///
 /// # Errors
 ///
@@ -163,8 +163,8 @@ pub struct ImportOutcome {
     pub missing: Vec<GroupKey>,
 }
 
-/// Imports a signing history into the ledger (the slashing protection database). The history must name each validator by its public key,
-/// not by the key of a share. `strategy` says whether to keep recent messages, or only the highest epochs and slot.
+/// Imports a signing history into the ledger. The history must name each validator by its public key, not by the key of a share. `strategy`
+/// says whether to keep recent messages, or only the highest epochs and slot.
 ///
 /// Histories of validators that are already in the ledger are imported immediately.
 ///
@@ -507,7 +507,6 @@ pub fn exists(path: &Path) -> Result<bool, Error> {
     }
 }
 
-/// Adds the ledger's path to a slashing protection error.
 fn with_ledger_path<T>(path: &Path, result: Result<T, slashing::Error>) -> Result<T, Error> {
     result.map_err(|error| rules_error(path, error))
 }

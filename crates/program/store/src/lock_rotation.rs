@@ -50,12 +50,9 @@ pub const OUTPUT: &str = "node";
 const RECOVERED: &str = "recovered";
 const SWITCHING: &str = "switching";
 
-/// The paths of the node's files that a cluster change replaces.
 #[derive(Clone, Debug)]
 pub struct NodePaths {
-    /// The node's directory, with the cluster lock and the slashing ledger.
     pub data: DataDirectory,
-    /// The directory of the keystores.
     pub keystores: PathBuf,
 }
 
@@ -164,7 +161,6 @@ impl LockRotation {
         self.directory.join(names::CHANGE_JOURNAL)
     }
 
-    /// Returns where the ceremony writes its result.
     pub fn output(&self) -> PathBuf {
         self.directory.join(OUTPUT)
     }
@@ -448,12 +444,10 @@ impl UnusedSharesMarker {
     }
 }
 
-/// Returns the directory in which the previous lock with this hash is archived.
 pub fn archive_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
     data.path(names::PREVIOUS_LOCKS).join(Id(lock_hash).to_string())
 }
 
-/// Copies a previous lock into a new archive directory, and returns the directory's path.
 fn archive(data: &DataDirectory, previous: &Lock) -> Result<PathBuf, Error> {
     let archive = archive_directory(data, previous.lock_hash);
     make_directory(&archive)?;

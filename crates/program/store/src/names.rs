@@ -30,7 +30,6 @@ table! {
     /// The cluster lock, the signed file that lists the cluster's operators, its validators and their public key shares.
     pub LOCK = "cluster-lock.json":
         place: Flag, shape: File, writer: SetUp, backup: Built, switch: Replaced, access: Read;
-    /// The node's private key.
     pub PRIVATE_KEY = "charon-enr-private-key":
         place: Flag, shape: File, writer: SetUp, backup: Built, switch: Stays, access: Read;
     /// The directory with the keystores of the node's key shares.

@@ -20,7 +20,6 @@ const MOST_VALUES: usize = 5;
 
 /// A suggested change and how far it has got. Operators are given by their position in the lock with the hash `lock_hash`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the fields are those of `Entry`")]
 pub struct ChangeRecord {
     pub id: String,
     pub lock_hash: Root,
@@ -38,10 +37,8 @@ pub struct ChangeRecord {
     pub missing: Vec<u8>,
 }
 
-/// A [`State`] as it is stored and printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the variants are those of `State`")]
 pub enum ChangeState {
     Open,
     Agreed,
@@ -54,7 +51,6 @@ pub enum ChangeState {
 }
 
 impl ChangeState {
-    /// Returns the name that JSON uses.
     pub fn name(self) -> &'static str {
         match self {
             ChangeState::Open => "open",
@@ -124,7 +120,6 @@ pub fn values(content: &Content) -> Vec<String> {
     }
 }
 
-/// Returns the first lines of [`values`], and says how many are left out.
 pub fn first_values(content: &Content) -> Vec<String> {
     let mut lines = values(content);
     let more = lines.len().saturating_sub(MOST_VALUES);

@@ -19,7 +19,6 @@ const OTHERS_ENTER: u32 = 0o001;
 const OTHERS_ALL: u32 = 0o007;
 const STICKY: u32 = 0o1000;
 
-/// The files with a node's secrets.
 #[derive(Debug, Default)]
 pub struct SecretFiles {
     node_key: PathBuf,

@@ -34,7 +34,6 @@ const AFTER_CHECKSUM: &str = "\",";
 pub struct Settings {
     /// The cluster's validators, in the order in which the cluster lock file lists them.
     pub validators: Vec<ValidatorSettings>,
-    /// The builders from which the node requests bids.
     pub builders: Vec<Builder>,
     /// The lowest builder bid that this node accepts for a block proposal, in Gwei.
     pub min_bid: u64,
@@ -42,16 +41,13 @@ pub struct Settings {
     pub boost_factor: u64,
 }
 
-/// The proposer settings of one validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidatorSettings {
-    /// The validator's public key.
     pub key: GroupKey,
     /// The public key of this node's share, which the validator client uses to identify the validator.
     pub share: ShareKey,
     /// The address that should receive the fees from this validator's blocks, including any change made since the cluster was created.
     pub fee_recipient: Address,
-    /// The gas limit for proposer preferences.
     pub gas_limit: u64,
     /// Whether `gas_limit` is the validator's intended limit, and not just a fallback.
     ///
@@ -80,7 +76,6 @@ pub enum Existing {
 pub struct Problem {
     /// What is wrong with the validator client's proposer config file.
     pub cause: String,
-    /// How to fix it.
     pub help: String,
 }
 

@@ -5,15 +5,12 @@
 /// lock is replaced, and whether the sandboxed node process may access it.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// The name of the file or directory.
     pub name: &'static str,
     /// Where the file or directory called `name` is stored, such as next to the cluster lock.
     pub place: Place,
-    /// Whether `name` refers to a file or a directory.
     pub shape: Shape,
     /// Who writes this entry of the data directory, such as the running node or the operator's CLI commands.
     pub writer: Writer,
-    /// What a backup and a restore do with the file.
     pub backup: Backup,
     /// What happens to the file when the node switches to a new cluster lock after a cluster change.
     pub switch: Switch,
@@ -41,7 +38,6 @@ pub enum Place {
 pub enum Shape {
     /// The name refers to a single file, not a directory.
     File,
-    /// A directory.
     Directory,
 }
 
@@ -55,7 +51,6 @@ pub enum Writer {
     Node,
     /// Only the operator's `phalanx` commands write the file. The running node never does.
     Commands,
-    /// Both the node and the operator's commands write the file.
     Both,
 }
 
@@ -75,12 +70,10 @@ pub enum Backup {
 /// What happens to a file in the data directory when the node switches to a new cluster lock after a cluster change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// The file stays unchanged when the node switches to a new cluster lock.
     Stays,
     /// A new version of this data directory file may be staged together with a new cluster lock. The node installs that version when it
     /// switches to the lock. If none was staged, the file stays as it is.
     Brought,
-    /// The file is deleted when the node switches to a new cluster lock.
     Removed,
     /// When the node switches to a new cluster lock, it replaces or creates this data directory file if the cluster change requires it.
     ///

@@ -58,7 +58,6 @@ struct Entry {
     reservation: OwnedSemaphorePermit,
 }
 
-/// Stores the partial selection proofs of this node and its peers.
 #[derive(Debug)]
 pub struct SelectionStore {
     sender: SyncSender<Entry>,

@@ -19,19 +19,15 @@ const SELDOM: u32 = 5;
 /// A process runs one node.
 static SCHEDULE: Schedule = Schedule::new();
 
-/// The wait for a task's next run.
 pub type Tick = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// When the tasks of a resting node run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rest {
-    /// The time between two runs.
     pub period: Duration,
     /// A past moment from which the periods count.
     pub origin: Instant,
 }
 
-/// Waits for the next run of a task with this period.
 pub fn next(period: Duration) -> Tick {
     Box::pin(SCHEDULE.next(period, 1))
 }
@@ -41,7 +37,6 @@ pub fn next_seldom(period: Duration) -> Tick {
     Box::pin(SCHEDULE.next(period, SELDOM))
 }
 
-/// Whether the node rests.
 pub fn is_resting() -> bool {
     SCHEDULE.state.lock().current_rest().is_some()
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 /// The unit of CPU times in `/proc`, which is the same on every Linux architecture.
 const TICK: Duration = Duration::from_millis(10);
 
-/// A process's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// CPU time, in user and kernel mode.

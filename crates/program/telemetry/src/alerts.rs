@@ -122,7 +122,6 @@ impl Alerts {
         self.0.has_beacon_node.store(true, Ordering::Relaxed);
     }
 
-    /// Starts deriving alerts from the running node's status.
     pub fn watch(&self, monitor: Monitor) {
         let _ = self.0.node.set(monitor);
     }

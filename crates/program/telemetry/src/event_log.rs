@@ -228,7 +228,7 @@ pub fn log(
     }
 }
 
-/// If the slashing protection database (the ledger) refused a signature, returns the rejection's code and message, for use as log fields.
+/// If the ledger refused a signature, returns the rejection's code and message, for use as log fields.
 fn of_ledger(rejection: Option<&Rejection>) -> (Option<&'static str>, Option<String>) {
     (rejection.map(Rejection::code), rejection.map(Rejection::to_string))
 }

@@ -11,7 +11,6 @@ use prometheus_client::registry::Registry;
 
 use crate::metrics::Readings;
 
-/// How often the health checks run.
 const PERIOD: Duration = Duration::from_secs(30);
 /// The number of readings over which rates and averages are computed, which covers five minutes.
 const RECENT: usize = 10;
@@ -161,7 +160,6 @@ fn mean_between((sum_before, count_before): (f64, u64), (sum, count): (f64, u64)
     if count > count_before { (sum - sum_before) / (count - count_before) as f64 } else { 0.0 }
 }
 
-/// The metrics that hold the results of the health checks.
 #[derive(Clone, Default)]
 pub(crate) struct HealthChecks {
     failing: Family<Labels, Gauge>,
@@ -169,7 +167,6 @@ pub(crate) struct HealthChecks {
 }
 
 impl HealthChecks {
-    /// Registers the health check metrics.
     pub(crate) fn register(registry: &mut Registry) -> HealthChecks {
         let checks = HealthChecks::default();
         registry.register("app_health_checks", "1 for each health check that fails", checks.failing.clone());
@@ -178,7 +175,6 @@ impl HealthChecks {
         checks
     }
 
-    /// Periodically takes readings and runs the health checks.
     pub(crate) async fn run(self, read: impl Fn() -> Readings) {
         let mut kept = VecDeque::new();
         loop {

@@ -41,18 +41,14 @@ static OUTPUTS: OnceLock<Vec<Arc<Output>>> = OnceLock::new();
 /// The log file's path and format. They can be set before logging is initialised, so that an early fatal error still reaches the file.
 static FILE: OnceLock<(PathBuf, Format)> = OnceLock::new();
 
-/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For a person at a terminal.
     Console,
-    /// `key=value` pairs.
     Logfmt,
     /// One JSON object per line.
     Json,
 }
 
-/// When to colour the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Color {
     /// Use colour if the output is a terminal.
@@ -63,14 +59,11 @@ pub enum Color {
     Disable,
 }
 
-/// The logging configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The format of lines.
     pub format: Format,
     /// `debug`, `info`, `warn`, `error`, or a filter by target in the syntax of `tracing`.
     pub level: String,
-    /// When to colour the console.
     pub color: Color,
 }
 
@@ -109,7 +102,6 @@ impl Counters {
         }
     }
 
-    /// Registers the counters as metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("app_log_warn", "Warnings logged", self.warnings.clone());
         registry.register("app_log_error", "Errors logged", self.errors.clone());

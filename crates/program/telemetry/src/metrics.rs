@@ -104,9 +104,7 @@ pub struct Metrics {
     tracker: Tracker,
     rollback: RollbackMetrics,
     priorities: PriorityMetrics,
-    /// Metrics for the blocks that the beacon node receives.
     pub blocks: BlockMetrics,
-    /// Metrics for the beacon node and the validators.
     pub upstream: UpstreamMetrics,
 }
 
@@ -144,7 +142,6 @@ fn short_histogram() -> Histogram {
 }
 
 impl Metrics {
-    /// Registers the metrics and sets the constant ones.
     pub fn register(registry: &mut Registry, identity: &Identity, started_unix_s: u64) -> Metrics {
         register_identity(registry, identity, started_unix_s);
         registry.register_collector(Box::new(crate::usage::ProcessMetrics));
@@ -208,7 +205,6 @@ impl Metrics {
         }
     }
 
-    /// Encodes the registry in which these metrics were registered.
     pub(crate) fn encode(&self, registry: &Registry, detail: Detail) -> Result<String, std::fmt::Error> {
         self.upstream.validators.encode(registry, detail)
     }
@@ -278,13 +274,11 @@ impl Metrics {
         registry.register("core_bcast_broadcast_delay_seconds", delay, self.broadcast_delay.clone());
     }
 
-    /// Sets the current slot and epoch.
     pub fn slot(&self, slot: u64, epoch: u64) {
         self.slot.set(slot as i64);
         self.epoch.set(epoch as i64);
     }
 
-    /// Sets how many validators are active.
     pub fn active(&self, count: usize) {
         self.active.set(count as i64);
     }
@@ -321,7 +315,6 @@ impl Metrics {
         self.unacknowledged_fees.set(endpoints as i64);
     }
 
-    /// Sets how many validators are slashed.
     pub fn slashed(&self, validators: usize) {
         self.slashed.set(validators as i64);
     }
@@ -356,7 +349,6 @@ impl Metrics {
         self.broadcast_delay.get_or_create(&label).observe(delay_s(spec, duty, now));
     }
 
-    /// Updates the metrics for an engine event.
     pub fn count(&self, event: &EngineEvent, now: Time, spec: &Spec) {
         match event {
             EngineEvent::RoundTimeout { .. }

@@ -118,12 +118,10 @@ impl Endpoint {
     }
 }
 
-/// The data that a running node shares with monitoring.
 #[derive(Clone, Default)]
 pub struct NodeData {
     /// The latest observed state of this node, its peers and its beacon nodes, from which the node's status is diagnosed.
     pub observations: Arc<Mutex<Observations>>,
-    /// The latest earnings of the node's validators.
     pub earnings: Arc<earnings::Latest>,
 }
 
@@ -137,7 +135,6 @@ pub struct Monitor {
     metrics: Metrics,
     status_metrics: StatusMetrics,
     pub(crate) identity: Arc<Identity>,
-    /// This node's index among the operators.
     pub(crate) me: PeerIndex,
     health: HealthChecks,
 }

@@ -20,7 +20,6 @@ pub fn note_keeper(processor: Duration) {
     KEEPER.get_or_init(AtomicU64::default).store(processor.as_millis() as u64, Ordering::Relaxed);
 }
 
-/// Whether this is the sandboxed process of a node.
 pub fn is_confined() -> bool {
     KEEPER.get().is_some()
 }

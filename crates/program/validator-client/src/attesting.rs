@@ -63,7 +63,6 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     }
 }
 
-/// The slot's attesters whose key shares the signer has.
 fn own_attesters<N: Node>(client: &Client<N>, slot: Slot) -> Vec<AttesterDuty> {
     let own = client.parts.signer.validators();
     let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has_share(&own, &duty.pubkey);

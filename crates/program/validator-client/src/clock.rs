@@ -14,7 +14,6 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn until(&self, time_ns: i64) -> BoxFuture<'_, ()>;
 }
 
-/// The machine's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct WallClock {
     /// Unix time of genesis, in seconds.

@@ -33,9 +33,7 @@ struct Known {
 /// An epoch's attester duties, which are valid as long as their dependent block stays on the chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attesters {
-    /// The root of the block on which these duties depend.
     pub dependent_root: Root,
-    /// The attester duties for the epoch.
     pub duties: Vec<AttesterDuty>,
 }
 
@@ -67,7 +65,6 @@ impl Duties {
         self.known().validators.clone()
     }
 
-    /// Sets the proposers of an epoch.
     pub fn set_proposers(&self, epoch: Epoch, duties: Vec<ProposerDuty>) {
         keep(&mut self.known().proposers, epoch, duties);
         self.changed.send_replace(());
@@ -170,7 +167,6 @@ impl Duties {
         self.known().payload_committees.get(&epoch).cloned()
     }
 
-    /// Sets the duties of a sync committee period.
     pub fn set_sync(&self, period: u64, duties: Vec<SyncDuty>) {
         keep(&mut self.known().sync, period, duties);
         self.changed.send_replace(());

@@ -19,7 +19,6 @@ pub enum Failure {
         "the signer returned a signature that does not match this node's key share: check its keystores and network setting"
     )]
     WrongSignature,
-    /// The signer failed to sign a message.
     #[error(transparent)]
     Signer(#[from] SignerError),
     /// The slashing ledger does not permit the signature.
@@ -28,7 +27,6 @@ pub enum Failure {
     /// The beacon node's head is optimistic: its execution client has not verified it yet. So no sync committee duty is signed.
     #[error("{}", Reason::HeadOptimistic.text())]
     HeadOptimistic,
-    /// No beacon node reported the head in time.
     #[error("no beacon node reported the chain head in time: check that your beacon nodes are running")]
     NoHead,
     /// The deadline had already passed when the request went to the signer.
@@ -40,7 +38,6 @@ pub enum Failure {
     OtherDuty(String),
 }
 
-/// The error that a node returns instead of a head that is still optimistic.
 pub fn optimistic_head() -> ApiError {
     ApiError::new(503, Reason::HeadOptimistic.code(), Reason::HeadOptimistic.text())
 }
@@ -82,7 +79,6 @@ impl Failure {
         }
     }
 
-    /// The reason as one word, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
             Failure::Node(error) => error.reason,

@@ -10,9 +10,7 @@ const QUERIES_A_SLOT: i64 = 24;
 /// The chain's head block as reported to the validator client, with the dependent roots that show whether a reorg has changed the duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Head {
-    /// The slot of the head block.
     pub slot: Slot,
-    /// The root of the head block.
     pub block: Root,
     /// The root of the block that determines the attester duties of the head's epoch. That block is the last one before the previous epoch,
     /// and the Beacon API calls the root `previous_duty_dependent_root`. Zero if the head was reported without this root.

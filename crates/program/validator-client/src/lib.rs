@@ -83,11 +83,9 @@ pub trait Node: Backend {
 pub struct Parts<N> {
     /// The node that supplies the messages to sign, and receives the signatures.
     pub node: N,
-    /// The signer that holds the key shares.
     pub signer: Arc<dyn Signer>,
     /// The slashing protection database, which must permit each block and attestation before it is signed.
     pub permits: Arc<dyn Permits>,
-    /// The chain's specification.
     pub spec: Arc<Spec>,
     /// The clock, which measures time since genesis.
     pub clock: Arc<dyn Clock>,
@@ -119,13 +117,11 @@ impl<N: Node> Client<N> {
         &self.duties
     }
 
-    /// Notifies the client of a new chain head.
     pub fn saw(&self, head: Head) {
         // The head may also go back to another branch.
         self.heads.send_if_modified(|known| std::mem::replace(known, head) != head);
     }
 
-    /// Subscribes to the chain heads that are reported to the client.
     pub fn heads(&self) -> watch::Receiver<Head> {
         self.heads.subscribe()
     }
@@ -187,7 +183,6 @@ impl<N: Node> Client<N> {
         self.parts.clock.until(time_ns).await;
     }
 
-    /// Waits until a slot begins.
     pub async fn until_slot(&self, slot: Slot) {
         self.parts.clock.until(self.parts.spec.slot_start_ns(slot)).await;
     }
@@ -206,7 +201,6 @@ impl<N: Node> Client<N> {
         }
     }
 
-    /// Waits until `percent` percent of the current slot has elapsed.
     pub async fn until_part(&self, percent: i64) {
         let spec = &self.parts.spec;
         let slot = self.slot_now();

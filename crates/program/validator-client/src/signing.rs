@@ -47,7 +47,6 @@ pub trait Permits: Send + Sync + fmt::Debug {
 }
 
 impl<N: Node> Client<N> {
-    /// Whether the validator `pubkey` is in `own`, the set of validators for which the signer holds a key share.
     pub(crate) fn has_share(&self, own: &BTreeSet<GroupKey>, pubkey: &PublicKeyBytes) -> bool {
         own.contains(&GroupKey(*pubkey))
     }

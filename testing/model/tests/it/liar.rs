@@ -95,7 +95,6 @@ fn change(liar: usize, number: u64, sent: &[Message], dice: &mut Dice) -> Messag
     if is_claimed { claimed } else { change_with(liar, number, None, sent) }
 }
 
-/// A ROUND_CHANGE that claims this value, with all PREPAREs for it.
 pub(crate) fn change_with(
     liar: usize,
     number: u64,
@@ -111,7 +110,6 @@ pub(crate) fn decided(liar: usize, number: u64, value: Value, sent: &[Message]) 
     signed(liar, Kind::Decided, number, Some(value), None, commits)
 }
 
-/// All honest votes of that kind, round and value, and the liar's.
 fn quorum(liar: usize, kind: Kind, number: u64, value: Value, sent: &[Message]) -> Vec<Message> {
     let same = |m: &&Message| (m.kind, m.round, m.value) == (kind, round(number), Some(hash(value)));
     let mut votes: Vec<Message> = sent.iter().filter(same).cloned().collect();

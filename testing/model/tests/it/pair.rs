@@ -9,7 +9,6 @@ use slashing::{DutyId, Item, Ledger, MemoryStore, Request, Signable};
 const ANCHOR: Time = Time(1 << 50);
 const SLOT: Slot = Slot(1);
 
-/// A node of the core, its ledger, and the node of the model.
 pub(crate) struct NodePair {
     pub(crate) peer: usize,
     /// Whether it uses the fast protocol. Otherwise it has the timer of the wire, and gets neither SKIPs nor a value of its own to prepare.
@@ -82,7 +81,6 @@ impl NodePair {
         self.core.deadline() == Some(ANCHOR.plus_ms(1_000 * self.round.cast_signed()))
     }
 
-    /// Receives a message.
     pub(crate) fn receive(&mut self, message: &qbft::Message) -> Vec<qbft::Message> {
         self.step(Input::Receive(message.clone()), &Event::Receive(of_message(message)), Time(0))
     }
@@ -95,7 +93,6 @@ impl NodePair {
         self.step_if_fast(Input::PrepareOwn(hash(value)), &Event::OwnView(value))
     }
 
-    /// Receives the SKIP of a peer, or has that wish itself.
     pub(crate) fn skip(&mut self, from: usize, number: u64) -> Vec<qbft::Message> {
         let input = Input::Skip { from: PeerIndex(from as u8), round: round(number) };
         self.step_if_fast(input, &Event::Skip(from, number))
@@ -114,7 +111,6 @@ impl NodePair {
         }
     }
 
-    /// Whether the ledger lets it sign `value`.
     pub(crate) fn sign(&mut self, value: Value) -> bool {
         let duty = DutyId { slot: SLOT, kind: slashing::Kind::Block };
         let what = Signable::Block { slot: SLOT };
@@ -196,7 +192,6 @@ pub(crate) fn round(number: u64) -> Round {
     Round::new(number).expect("rounds begin with 1")
 }
 
-/// The message as a type of the model.
 fn of_message(message: &qbft::Message) -> Message {
     Message { vote: of_vote(message), proof: message.justification.iter().map(of_vote).collect() }
 }

@@ -31,7 +31,6 @@ impl Cluster {
         &self.pairs[node]
     }
 
-    /// Gives a node an event, and records its messages and its decision.
     pub(crate) fn step(&mut self, node: usize, happen: impl FnOnce(&mut NodePair) -> Vec<Message>) {
         let before = self.pairs[node].decided;
         let said = happen(&mut self.pairs[node]);

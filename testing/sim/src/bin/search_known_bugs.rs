@@ -16,7 +16,6 @@ use sim::known_bugs::during;
 use sim::plan::Plan;
 use sim::run::run;
 
-/// Slots of a world, as `cargo sim` has them.
 const SLOTS: u64 = 32;
 
 /// Worlds of a block. All bugs are searched in a block before the next one begins.
@@ -43,7 +42,6 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The names of all bugs, from those of their patches.
 fn bugs() -> Vec<String> {
     let patches = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/known-bugs"));
     let names = patches.expect("the patches are there").flatten().map(|patch| patch.file_name());
@@ -53,7 +51,6 @@ fn bugs() -> Vec<String> {
     bugs
 }
 
-/// The bugs that a world of the block finds.
 fn search_all<'a>(hidden: &[&'a str], block: &Range<u64>) -> Vec<&'a str> {
     let (next, found) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {

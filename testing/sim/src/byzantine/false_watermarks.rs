@@ -8,7 +8,6 @@ use slashing::{AttestationEpochs, Watermark};
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Falsifies its replies to watermark queries.
 #[derive(Debug)]
 pub(super) struct FalseWatermarks;
 

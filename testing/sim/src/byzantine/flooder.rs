@@ -12,7 +12,6 @@ use crate::world::network::Packet;
 /// Copies of each message.
 const COPIES: usize = 6;
 
-/// Floods its peers.
 #[derive(Debug)]
 pub(super) struct Flooder;
 

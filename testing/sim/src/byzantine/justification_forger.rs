@@ -8,7 +8,6 @@ use super::recorder::Recorder;
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Builds invalid justifications from messages that others signed.
 #[derive(Debug, Default)]
 pub(super) struct JustificationForger {
     recorder: Recorder,

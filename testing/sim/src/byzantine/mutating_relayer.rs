@@ -13,7 +13,6 @@ use crate::world::network::Packet;
 /// Times that it forwards the signatures of one process and duty. Otherwise two relayers would never stop.
 const TIMES: u32 = 3;
 
-/// Forwards altered partial signatures.
 #[derive(Debug, Default)]
 pub(super) struct MutatingRelayer {
     relayed: BTreeMap<(Duty, usize), u32>,

@@ -14,7 +14,6 @@ const DUTIES: usize = 12;
 /// Messages kept for each.
 const MESSAGES: usize = 96;
 
-/// Messages of the latest duties.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     said: BTreeMap<Duty, Vec<ConsensusMessage>>,
@@ -43,24 +42,20 @@ impl Recorder {
         }
     }
 
-    /// A random message of any duty.
     pub(crate) fn any(&self, random: &mut Random) -> Option<&ConsensusMessage> {
         let said = self.said.values().nth(random.below(self.said.len().max(1)))?;
         said.get(random.below(said.len().max(1)))
     }
 
-    /// Random partial signatures.
     pub(crate) fn any_partials(&self, random: &mut Random) -> Option<&PartialSet> {
         self.partials.get(random.below(self.partials.len().max(1)))
     }
 
-    /// The duty's messages of one kind.
     pub(crate) fn of_kind(&self, duty: Duty, kind: Kind) -> impl Iterator<Item = &ConsensusMessage> {
         let said = self.said.get(&duty).into_iter().flatten();
         said.filter(move |said| said.message.kind == kind)
     }
 
-    /// Another value of the duty than that one.
     pub(crate) fn other_value(&self, duty: Duty, than: Hash) -> Option<&Value> {
         let mut values = self.said.get(&duty)?.iter().flat_map(|said| &said.values);
         values.find(|value| value.hash != than)

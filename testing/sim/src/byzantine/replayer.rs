@@ -6,7 +6,6 @@ use super::recorder::Recorder;
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Repeats received messages.
 #[derive(Debug, Default)]
 pub(super) struct Replayer {
     recorder: Recorder,

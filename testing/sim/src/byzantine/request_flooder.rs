@@ -9,7 +9,6 @@ use crate::world::network::Packet;
 /// Requests for each value.
 const REQUESTS: i64 = 25;
 
-/// Floods its peers with requests.
 #[derive(Debug)]
 pub(super) struct RequestFlooder;
 

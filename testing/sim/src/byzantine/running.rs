@@ -7,7 +7,6 @@ use crate::world::World;
 use crate::world::network::Packet;
 
 impl World {
-    /// Turns the node into a liar of that kind.
     pub fn make_liar(&mut self, node: usize, liar: Liar) {
         if liar == Liar::Flooder {
             self.checks.excluded.insert(self.nodes[node].peer);

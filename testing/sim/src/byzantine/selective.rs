@@ -3,7 +3,6 @@
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Drops some of its messages.
 #[derive(Debug)]
 pub(super) struct Selective;
 

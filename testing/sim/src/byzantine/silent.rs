@@ -3,7 +3,6 @@
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Receives messages and sends none.
 #[derive(Debug)]
 pub(super) struct Silent;
 

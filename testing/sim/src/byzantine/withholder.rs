@@ -7,7 +7,6 @@ use qbft::Hash;
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Withholds values.
 #[derive(Debug)]
 pub(super) struct Withholder;
 

@@ -7,7 +7,6 @@ use super::{Context, Delivery, Program};
 use crate::world::fake::key;
 use crate::world::network::Packet;
 
-/// Spoils its partial signatures.
 #[derive(Debug)]
 pub(super) struct WrongShare;
 

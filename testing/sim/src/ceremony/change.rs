@@ -16,7 +16,6 @@ use super::{
 };
 use crate::world::fake::Random;
 
-/// A change, by which its plans are found again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Scenario {
     nodes: u8,
@@ -34,10 +33,12 @@ enum ChangeKind {
     ImportValidator(u8),
     /// Another operator replaces this one.
     Replace(u8),
-    /// One operator joins.
     Add,
     /// One operator leaves. If it helps, it takes part.
-    Remove { leaving: u8, helps: bool },
+    Remove {
+        leaving: u8,
+        helps: bool,
+    },
 }
 
 /// The operators that take part in a change, and the keys.
@@ -197,7 +198,6 @@ fn hold(
     world.outcome(Purpose::Change, end, broken)
 }
 
-/// The lock that any operator has, also a liar.
 fn lock(simulation: &Simulation) -> Option<Lock> {
     simulation.nodes.iter().find_map(|node| node.made.as_ref()).map(|made| made.lock.clone())
 }

@@ -8,7 +8,6 @@ use qbft::PeerIndex;
 
 use super::{End, Node, Simulation};
 
-/// A property of all ceremonies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invariant {
     /// Honest operators that get a lock get the same one.

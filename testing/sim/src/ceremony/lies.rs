@@ -9,28 +9,23 @@ use eth::Epoch;
 use super::{ceremony_key, encode, randomness, sign};
 use crate::world::fake::Random;
 
-/// A kind of lie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CeremonyLie {
     /// A share that does not match the commitment.
     WrongShare,
     /// Commitments of another degree.
     OtherDegree,
-    /// An invalid point, or the identity.
     BadPoint,
     /// An invalid proof.
     BadProof,
     /// Keys that do not follow from the commitments.
     OtherKeys,
-    /// Entries for other validators.
     OtherValidators,
     /// Different announcements for different peers.
     Equivocation,
-    /// An invalid endorsement.
     FalseEndorsement,
     /// An announcement without all endorsements.
     NotEndorsed,
-    /// Signatures of other data.
     WrongSignature,
     /// A node's signature of another lock.
     OtherLock,
@@ -87,16 +82,12 @@ impl CeremonyLie {
     ];
 }
 
-/// An operator that lies.
 #[derive(Clone, Debug)]
 pub struct LyingOperator {
-    /// Its kinds of lies.
     pub lies: Vec<CeremonyLie>,
     /// It lies once in so many times.
     pub chance: u64,
-    /// How often it has lied.
     pub lies_told: u64,
-    /// Its key for the ceremony, to sign changed messages.
     key: Option<SecretKey>,
 }
 
@@ -106,12 +97,10 @@ impl LyingOperator {
         LyingOperator { lies, chance: [1, 2, 8][random.below(3)], lies_told: 0, key: None }
     }
 
-    /// Takes the key for the ceremony from its node's seed.
     pub(super) fn learn(&mut self, seed: &Seed) {
         self.key = Some(ceremony_key(seed));
     }
 
-    /// The outputs that the liar sends instead of this one.
     pub(super) fn send(&mut self, output: Output, random: &mut Random) -> Vec<Output> {
         let lie = self.lies[random.below(self.lies.len())];
         if !random.one_in(self.chance) {
@@ -188,7 +177,6 @@ fn is_for_a_peer(output: &Output) -> bool {
     )
 }
 
-/// Changes an announcement.
 fn change_announcement(content: &mut Announcement, lie: CeremonyLie, random: &mut Random) {
     let byte = random.below(32);
     match (content, lie) {
@@ -222,7 +210,6 @@ fn change_announcement(content: &mut Announcement, lie: CeremonyLie, random: &mu
     }
 }
 
-/// Changes a message of Pedersen's algorithm.
 fn change_message(message: &mut PedersenMessage, lie: CeremonyLie, random: &mut Random) {
     let place = random.below(32);
     let other = || SecretKey::from_wide_be(&[place as u8 + 1]).expect("not zero").public_key().to_bytes();

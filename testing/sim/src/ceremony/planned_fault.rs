@@ -9,7 +9,6 @@ use crate::world::fake::Random;
 /// The inputs of one operator in an undisturbed change, at most.
 const LONGEST: usize = 120;
 
-/// A peer that fails at some moment.
 #[derive(Clone, Debug)]
 pub(super) struct PlannedFault {
     pub(super) who: PeerIndex,
@@ -25,13 +24,14 @@ pub(super) enum FaultKind {
     /// It is killed after so many of its outputs, and restarts from its journal.
     Returns(usize),
     /// Its messages to these peers are lost, for a time or until the end.
-    FallsSilent { to: Vec<PeerIndex>, is_for_good: bool },
-    /// It lies from then on.
+    FallsSilent {
+        to: Vec<PeerIndex>,
+        is_for_good: bool,
+    },
     Lies(LyingOperator),
 }
 
 impl PlannedFault {
-    /// Draws how `who` fails, one of these peers.
     pub(super) fn draw(who: PeerIndex, peers: &[PeerIndex], random: &mut Random) -> PlannedFault {
         let moment = random.below(LONGEST);
         let how = match random.below(8) {

@@ -15,14 +15,12 @@ const START: u64 = 2;
 
 type Broken = Option<(Invariant, String)>;
 
-/// A running cluster, and what is known of its change.
 pub(super) struct Cluster {
     pub(super) keys: Vec<GroupKey>,
     /// The operators that take part and have no old share.
     pub(super) joining: Vec<PeerIndex>,
     /// The old shares of operators that do not take part. Their nodes run on.
     pub(super) absent: Vec<Signer>,
-    /// How many old shares make a signature.
     pub(super) threshold: usize,
     /// Whether the ledgers promise a handover epoch. With Charon nodes, the operators have to pause signing instead.
     pub(super) has_handover: bool,
@@ -59,7 +57,6 @@ impl Cluster {
         self.bad_disk = Some((who, [Fault::Write, Fault::Sync][random.below(2)]));
     }
 
-    /// Whether an operator may have a new lock, also a liar.
     pub(super) fn may_have_lock(&self) -> bool {
         self.last_old_epoch.is_some()
     }
@@ -85,7 +82,6 @@ impl Cluster {
         }
     }
 
-    /// All old shares sign in the next epoch.
     fn next_epoch(&mut self, simulation: &mut Simulation) {
         self.epoch.0 += 1;
         let (epoch, source) = (self.epoch, Epoch(self.epoch.0 - 1 - self.lag));

@@ -10,12 +10,10 @@ use slashing::{
 
 const SLOTS_PER_EPOCH: u64 = 32;
 
-/// One node's shares of a cluster's validators.
 #[derive(Debug)]
 pub struct Signer {
     ledger: Ledger<MemoryStore>,
     keys: Vec<GroupKey>,
-    /// The current epoch by the node's clock.
     pub clock: Epoch,
     signed: BTreeSet<(Kind, Epoch)>,
 }
@@ -52,7 +50,6 @@ impl Signer {
         }
     }
 
-    /// Whether it has signed such an object in that epoch.
     pub(crate) fn has_signed(&self, what: (Kind, Epoch)) -> bool {
         self.signed.contains(&what)
     }
@@ -71,7 +68,6 @@ impl Signer {
         self.ledger.promise_handover(handover(last))
     }
 
-    /// Obeys the proof that its shares end with this epoch.
     pub(crate) fn expire(&mut self, last: Epoch) {
         self.ledger.expire(handover(last)).expect("its disk was not broken");
     }
@@ -89,7 +85,6 @@ impl Signer {
         self.ledger.handover().map(|handover| handover.last_epoch)
     }
 
-    /// Its disk fails at the next write.
     pub(super) fn break_disk(&mut self, fault: Fault) {
         self.reopen(|mut store| {
             store.fail_next(fault);
@@ -97,7 +92,6 @@ impl Signer {
         });
     }
 
-    /// The node is killed and reads its ledger again.
     pub(super) fn power_goes(&mut self, unsynced_survives: bool) {
         self.reopen(|store| store.crash(unsynced_survives));
     }

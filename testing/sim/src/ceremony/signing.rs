@@ -5,12 +5,10 @@ use bls::SecretKey;
 use dkg::{PedersenMessage, Seed};
 use sha2::{Digest, Sha256};
 
-/// An operator's key for the ceremony, which follows from its seed.
 pub fn ceremony_key(seed: &Seed) -> SecretKey {
     drawn_key(seed, "pedersen key", 0)
 }
 
-/// A key that a ceremony derives from its seed for one purpose.
 pub fn drawn_key(seed: &Seed, purpose: &str, number: u32) -> SecretKey {
     let length = [purpose.len() as u8];
     let secret = seed.to_bytes();

@@ -16,7 +16,6 @@ use sha2::{Digest, Sha256};
 
 use super::Signer;
 
-/// An input on its way to a node.
 pub type Delivery = (PeerIndex, Input);
 
 /// All nodes that take part, and the messages between them.
@@ -25,38 +24,28 @@ pub struct Simulation {
     pub nodes: Vec<Node>,
     /// The inputs on their way, in the order in which they were sent.
     pub in_flight: VecDeque<Delivery>,
-    /// The requesting operator and the topic of each endorsement request.
     requests: BTreeMap<RequestId, (PeerIndex, dkg::Topic)>,
 }
 
-/// One operator's node.
 pub struct Node {
-    /// What the ceremony makes.
     pub plan: Plan,
     /// Its seed.
     pub seed: Seed,
-    /// Its part of the ceremony.
     pub ceremony: Ceremony,
-    /// All its inputs, as in a journal.
     pub journal: Vec<Input>,
     /// The peers it has connected to since it started.
     met: BTreeSet<PeerIndex>,
-    /// The ceremony step that the node reports to its peers.
     pub step: u64,
-    /// Its old shares with their ledger.
     pub old: Signer,
-    /// The result on its disk.
     pub made: Option<CeremonyResult>,
     /// Whether it waits for no peer any more.
     pub is_finished: bool,
-    /// Why it failed.
     pub failure: Option<Failure>,
     /// Whether it has left for good.
     pub is_gone: bool,
     interruption: Option<Interruption>,
 }
 
-/// Why a node stops in the middle of a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Interruption {
     /// The disk of its ledger failed. It restarts.
@@ -79,7 +68,6 @@ pub fn randomness(seed: u64) -> impl FnMut(&mut [u8]) {
     }
 }
 
-/// A running cluster, made on one machine.
 pub fn cluster(nodes: u8, validators: usize) -> NewCluster {
     let network = Network::from_name("hoodi").expect("a known network");
     let options = Options::new(network, nodes, Address([1; 20]), Address([2; 20]));
@@ -93,22 +81,18 @@ pub fn new_operator(number: u64) -> NodeKey {
 }
 
 impl Simulation {
-    /// The ceremony of a new cluster.
     pub fn new(nodes: u8, validators: usize) -> Simulation {
         Simulation::with(nodes, validators, "default")
     }
 
-    /// The ceremony of a new cluster with this algorithm.
     pub fn with(nodes: u8, validators: usize, algorithm: &str) -> Simulation {
         Simulation::defined_by(&cluster(nodes, validators), algorithm)
     }
 
-    /// The ceremony of a new cluster with the operators and settings of this one.
     pub fn defined_by(like: &NewCluster, algorithm: &str) -> Simulation {
         Simulation::of(Simulation::plans(like, algorithm), &[])
     }
 
-    /// The plans of its operators.
     pub(super) fn plans(like: &NewCluster, algorithm: &str) -> Vec<Plan> {
         let definition = like.lock.definition.clone();
         let definition = Definition { dkg_algorithm: algorithm.to_owned(), ..definition };
@@ -131,7 +115,6 @@ impl Simulation {
         Simulation::of(Simulation::plans_of_change(running, joining, change, compatibility), &keys)
     }
 
-    /// The plans of the nodes that take part in a change.
     pub(super) fn plans_of_change(
         running: &NewCluster,
         joining: &[NodeKey],
@@ -185,7 +168,6 @@ impl Simulation {
         }
     }
 
-    /// All operators that take part.
     pub fn peers(&self) -> Vec<PeerIndex> {
         self.nodes.iter().map(|node| node.plan.me()).collect()
     }
@@ -245,7 +227,6 @@ impl Simulation {
         }
     }
 
-    /// Gives a node an input and carries out its outputs.
     pub fn deliver(&mut self, to: PeerIndex, input: Input, intercept: Interceptor<'_>) {
         let mut out = Vec::new();
         let node = self.node(to);
@@ -280,7 +261,6 @@ impl Simulation {
         self.miss(victim);
     }
 
-    /// All peers see a node disconnect.
     pub(super) fn miss(&mut self, victim: PeerIndex) {
         let others = self.peers().into_iter().filter(|peer| *peer != victim);
         self.in_flight.extend(others.map(|peer| (peer, Input::Left(victim))));
@@ -329,7 +309,6 @@ impl Simulation {
         }
     }
 
-    /// Carries out a node's output.
     fn carry(&mut self, from: PeerIndex, output: Output) {
         match output {
             // Its host has stopped.
@@ -420,7 +399,6 @@ impl Node {
         }
     }
 
-    /// Ends the ceremony with the finished lock of another operator.
     pub(super) fn finish_with(&mut self, lock: &Lock) -> bool {
         let Some(shares) = self.ceremony.shares_of(lock) else { return false };
         let last_old_epoch = self.ceremony.last_old_epoch();
@@ -430,7 +408,6 @@ impl Node {
     }
 }
 
-/// The sender of an input.
 pub(super) fn sender(input: &Input) -> Option<PeerIndex> {
     match input {
         Input::Endorse { from, .. }
@@ -444,7 +421,6 @@ pub(super) fn sender(input: &Input) -> Option<PeerIndex> {
     }
 }
 
-/// Encodes an announcement as the network does, with a digest that binds its content.
 pub fn encode(content: Announcement) -> EncodedAnnouncement {
     let wire: Arc<[u8]> = format!("{content:?}").into_bytes().into();
     EncodedAnnouncement { content, digest: Sha256::digest(&wire).into(), wire }
@@ -455,12 +431,10 @@ fn existing_key(number: u8) -> bls::SecretKey {
     bls::SecretKey::from_wide_be(&[number; 16]).expect("not zero")
 }
 
-/// The public key of that validator.
 pub fn existing_validator(number: u8) -> GroupKey {
     GroupKey(eth::PublicKeyBytes(existing_key(number).public_key().to_bytes()))
 }
 
-/// The change in which `dealer` imports the existing validators with these numbers.
 pub fn import(dealer: u8, numbers: &[u8]) -> Change {
     let address = || eth::Address([7; 20]).into();
     let addresses = cluster::ValidatorAddresses { fee_recipient: address(), withdrawal: address() };

@@ -20,13 +20,11 @@ pub(super) struct World {
     pub(super) random: Random,
     /// The running cluster, if it is changed.
     pub(super) cluster: Option<Cluster>,
-    /// The failure of a peer that is still to come.
     pub(super) planned_fault: Option<PlannedFault>,
     /// Messages from the first to the second operator are lost.
     pub(super) cut: BTreeSet<(PeerIndex, PeerIndex)>,
     /// The same, until all nodes reconnect.
     pub(super) cut_for_now: BTreeSet<(PeerIndex, PeerIndex)>,
-    /// The operators that have reported their own failure to the others.
     has_reported: BTreeSet<PeerIndex>,
     disturbances: u64,
     hash: [u8; 32],
@@ -59,7 +57,6 @@ impl World {
         world
     }
 
-    /// Makes an operator a liar.
     pub(super) fn corrupt(&mut self, peer: PeerIndex, mut liar: LyingOperator) {
         liar.learn(&self.simulation.node(peer).seed);
         self.liars.insert(peer, liar);
@@ -132,7 +129,6 @@ impl World {
         }
     }
 
-    /// Lets the peer fail.
     fn inject(&mut self, fault: PlannedFault) {
         let PlannedFault { who, how, .. } = fault;
         match how {
@@ -201,7 +197,6 @@ impl World {
         }
     }
 
-    /// All nodes reconnect and repeat what was lost.
     fn reconnect_all(&mut self) {
         self.cut_for_now.clear();
         let peers = self.simulation.peers();

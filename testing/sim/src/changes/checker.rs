@@ -12,9 +12,7 @@ use reconfiguration::{Body, Content, Entry, Id, Kind, SignedMessage, State, Sugg
 use super::contents;
 use crate::ceremony;
 
-/// A property of all worlds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "`Display` describes them")]
 pub enum Invariant {
     OwnConsent,
     EnoughApprovals,
@@ -45,7 +43,6 @@ impl fmt::Display for Invariant {
     }
 }
 
-/// What has really happened.
 #[derive(Default)]
 pub(super) struct Checker {
     nodes: u8,
@@ -80,7 +77,6 @@ impl Checker {
         self.locks.first().map(|id| &self.suggestions[id].content)
     }
 
-    /// The honest operators in the ceremony of a suggestion.
     pub(super) fn participants(&self, id: Id) -> BTreeSet<PeerIndex> {
         &contents::needed(&self.suggestions[&id].content, self.nodes).0 - &self.liars
     }
@@ -109,7 +105,6 @@ impl Checker {
         }
     }
 
-    /// Checks a signed message that a suggestion pool accepted from a peer.
     pub(super) fn takes(&mut self, pool: &SuggestionPool, message: &SignedMessage) {
         let is_said = self.said.contains(&(message.id(), message.kind(), PeerIndex(message.operator)));
         let is_genuine = is_said && message.lock == pool.lock().lock_hash;
@@ -154,7 +149,6 @@ impl Checker {
         self.require(is_removed, Invariant::TrueReports, || format!("node {node} leaves after epoch {last}"));
     }
 
-    /// A node has done all that was due at this time of its clock.
     pub(super) fn inspect(&mut self, pool: &SuggestionPool, ceremony: Option<Id>, now: u64) {
         let (me, mut by_author) = (pool.me(), BTreeMap::new());
         for entry in pool.entries() {

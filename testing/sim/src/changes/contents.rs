@@ -82,7 +82,6 @@ pub(super) fn needed(content: &Content, nodes: u8) -> (BTreeSet<PeerIndex>, usiz
     (operators, count)
 }
 
-/// The simulated signatures of an operator's shares.
 pub(super) fn signatures(id: Id, operator: PeerIndex) -> Vec<SignatureBytes> {
     let mut bytes = [0; 96];
     bytes[..32].copy_from_slice(&hash(&[&id.0.0, &[operator.0]]));

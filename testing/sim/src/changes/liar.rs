@@ -22,7 +22,6 @@ pub(super) enum Lie {
     Floods,
     /// Signs in the name of other operators, and alters their signed messages.
     Forges,
-    /// Resends earlier signed messages.
     Replays,
     /// Sends what honest operators signed for a previous lock, sometimes under the current lock's hash.
     PreviousLock,
@@ -44,7 +43,6 @@ impl Lie {
     }
 }
 
-/// A liar at one moment.
 pub(super) struct Liar<'a> {
     pub(super) me: PeerIndex,
     pub(super) cluster: &'a NewCluster,
@@ -58,7 +56,6 @@ pub(super) struct Liar<'a> {
 }
 
 impl Liar<'_> {
-    /// Returns one dishonest response for each of `nodes` nodes.
     pub(super) fn lie_to(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
         match lie {
             Lie::Suggests | Lie::ApprovesAll => vec![self.response(lie); nodes],

@@ -42,7 +42,6 @@ pub(super) struct Node {
     pub(super) is_up: bool,
     /// Seconds that its clock is ahead.
     pub(super) skew: i64,
-    /// The time by its clock.
     pub(super) now: u64,
     empty: SuggestionPool,
     disk: Disk,
@@ -65,7 +64,6 @@ impl Node {
         self.disk.ceremony.map(|(id, _)| id)
     }
 
-    /// Starts with what the disk has.
     pub(super) fn restart(&mut self) {
         (self.pool, self.is_up) = (self.empty.clone(), true);
         self.pool.set_ceremony(self.ceremony());
@@ -154,7 +152,6 @@ impl Node {
         self.store(said, checker).inspect(|_| checker.declines(self.me(), id))
     }
 
-    /// Does what is due, and returns that.
     pub(super) fn act(&mut self, checker: &mut Checker) -> Vec<Action> {
         self.sweep();
         // These worlds have no fees and no chain, so only a new lock overtakes a suggestion.

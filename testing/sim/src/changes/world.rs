@@ -14,16 +14,13 @@ use super::liar::{Liar, Lie};
 use super::node::{Flaw, Node};
 use crate::world::fake::{Random, hash};
 
-/// Events with faults, for each node.
 const EVENTS_PER_NODE: usize = 100;
 /// The number of fault-free rounds that a change may take. In each round, every node polls every other one.
 const ROUNDS: usize = 12;
 
 pub(super) struct World<'a> {
     cluster: &'a NewCluster,
-    /// The honest nodes.
     nodes: BTreeMap<PeerIndex, Node>,
-    /// The responses in flight, each with its recipient.
     in_flight: Vec<(PeerIndex, Vec<SignedMessage>)>,
     overheard: Vec<SignedMessage>,
     topics: Vec<Id>,
@@ -192,7 +189,6 @@ impl World<'_> {
         }
     }
 
-    /// The operator looks at one of the latest suggestions.
     fn operate(&mut self, peer: PeerIndex) {
         let Some(&id) = self.topics.iter().rev().nth(self.random.below(3)) else { return };
         let (declines, is_cut_short) = (self.random.one_in(12), self.random.one_in(20));

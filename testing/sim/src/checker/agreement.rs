@@ -22,7 +22,6 @@ pub(crate) struct Agreement {
     values: BTreeMap<Duty, Hash>,
     /// The checkpoints that honest nodes' beacon nodes reported: source and target, by slot.
     reported: BTreeSet<(Slot, Checkpoint, Checkpoint)>,
-    /// The aggregates and contributions that clients were given.
     given: BTreeMap<(ClientAction, Root), Root>,
     /// The value of each node's message, by kind and round.
     votes: BTreeMap<(Duty, usize, Kind, Round), Option<Hash>>,
@@ -31,7 +30,6 @@ pub(crate) struct Agreement {
 }
 
 impl Agreement {
-    /// A node has decided.
     pub(crate) fn agreed(&mut self, node: usize, duty: Duty, value: Hash) -> Verdict {
         let known = self.values.entry(duty).or_insert(value);
         ensure(*known == value, Invariant::OneDecision, || {
@@ -39,12 +37,10 @@ impl Agreement {
         })
     }
 
-    /// A beacon node reports what to vote for.
     pub(crate) fn reported(&mut self, data: &AttestationData) {
         self.reported.insert((data.slot, data.source, data.target));
     }
 
-    /// A node signs a vote.
     pub(crate) fn attests(&self, node: usize, data: &AttestationData) -> Verdict {
         ensure(
             self.reported.contains(&(data.slot, data.source, data.target)),
@@ -72,7 +68,6 @@ impl Agreement {
         ensure(*known == response, Invariant::OneDecision, || format!("{query:?} has two different answers"))
     }
 
-    /// A node signs a vote or a block.
     pub(crate) fn signed(&self, node: usize, duty: Duty, key: &GroupKey, root: Root) -> Verdict {
         let decided = self.decided.get(&duty).and_then(|decided| decided.get(key));
         ensure(decided == Some(&root), Invariant::PartialsSignTheDecision, || {
@@ -80,7 +75,6 @@ impl Agreement {
         })
     }
 
-    /// A node sends a consensus message.
     pub(crate) fn voted(&mut self, node: usize, duty: Duty, draft: &Draft) -> Verdict {
         if !matches!(draft.kind, Kind::PrePrepare | Kind::Prepare | Kind::Commit) {
             return Ok(());
@@ -91,7 +85,6 @@ impl Agreement {
         })
     }
 
-    /// A node begins a duty.
     pub(crate) fn began(&mut self, (node, restarts): (usize, u32), duty: Duty, slot: Slot) -> Verdict {
         ensure(self.begun.insert((duty, node, restarts)), Invariant::DutiesBeginOnce, || {
             format!("node {node} began {duty} again")
@@ -102,7 +95,6 @@ impl Agreement {
         })
     }
 
-    /// Drops the votes of instances that are over.
     pub(crate) fn forget_before(&mut self, slot: u64) {
         let oldest = slot.saturating_sub(REMEMBERED_SLOTS);
         let first = Duty::new(Slot(oldest), DutyKind::Proposer);

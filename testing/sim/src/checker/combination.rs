@@ -12,12 +12,9 @@ use crate::world::cryptography::Cryptography;
 /// A node between two restarts: its operator and how often it has restarted.
 type Process = (usize, u32);
 
-/// Everything that was signed, completed and published.
 #[derive(Debug, Default)]
 pub(crate) struct Combination {
-    /// How signatures are made.
     cryptography: Cryptography,
-    /// The nodes that released a partial signature of a root, by duty and assignment.
     signed: BTreeMap<(Duty, Assignment), BTreeMap<Root, BTreeSet<usize>>>,
     /// The root that a node has signed for each assignment since its last restart.
     once: BTreeMap<(Process, Duty, Assignment), Root>,
@@ -25,7 +22,6 @@ pub(crate) struct Combination {
     published: BTreeMap<(Duty, Assignment), (Root, BTreeSet<usize>)>,
 }
 
-/// One signature of a publication.
 pub(crate) struct Item {
     assignment: Assignment,
     validator: ValidatorIndex,
@@ -42,7 +38,6 @@ impl Combination {
         &self.cryptography
     }
 
-    /// A node releases a partial signature.
     pub(crate) fn signed(
         &mut self,
         process: Process,
@@ -120,17 +115,14 @@ impl Combination {
         Ok(())
     }
 
-    /// Returns all roots that any node signed for the assignment.
     pub(crate) fn roots(&self, duty: Duty, assignment: Assignment) -> BTreeSet<Root> {
         self.signed.get(&(duty, assignment)).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
-    /// Returns the number of nodes that published the duty for this assignment.
     pub(crate) fn publishers(&self, duty: Duty, assignment: Assignment) -> usize {
         self.published.get(&(duty, assignment)).map_or(0, |(_, nodes)| nodes.len())
     }
 
-    /// Whether `node` published the duty for this assignment.
     pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
         self.published.get(&(duty, assignment)).is_some_and(|(_, nodes)| nodes.contains(&node))
     }
@@ -139,13 +131,11 @@ impl Combination {
         self.published.keys().copied()
     }
 
-    /// Returns the assignments for which the duty was published.
     pub(crate) fn published_assignments(&self, duty: Duty) -> impl Iterator<Item = Assignment> {
         self.published.keys().filter(move |(of, _)| *of == duty).map(|(_, assignment)| *assignment)
     }
 }
 
-/// Returns the signatures in a publication, by assignment.
 pub(crate) fn items(
     spec: &Spec,
     assignments: &[Assignment],

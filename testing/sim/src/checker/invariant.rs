@@ -4,7 +4,6 @@ use std::fmt;
 
 /// A property that is checked after every event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "`text` has the invariant of each")]
 pub enum Invariant {
     NothingSlashableIsReleased,
     NothingSlashableCanBeCompleted,
@@ -44,7 +43,6 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// The invariant as a invariant.
     pub const fn text(self) -> &'static str {
         match self {
             Invariant::NothingSlashableIsReleased => {
@@ -126,12 +124,9 @@ impl fmt::Display for Invariant {
     }
 }
 
-/// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant.
     pub invariant: Invariant,
-    /// What happened instead.
     pub detail: String,
 }
 
@@ -141,10 +136,8 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The result of a check.
 pub(crate) type Verdict = Result<(), Violation>;
 
-/// Checks that the condition of an invariant holds.
 pub(crate) fn ensure(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -> Verdict {
     if holds { Ok(()) } else { Err(Violation { invariant, detail: detail() }) }
 }

@@ -82,7 +82,6 @@ impl Lifetimes {
         })
     }
 
-    /// The node has crashed and forgotten its duties.
     pub(crate) fn forget(&mut self, node: usize) {
         self.open.retain(|(of, _), _| *of != node);
     }

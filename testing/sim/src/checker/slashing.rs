@@ -15,7 +15,6 @@ pub(crate) type Signature = (Signable, Root);
 #[derive(Debug, Default)]
 pub(crate) struct Released {
     permitted: BTreeMap<(usize, GroupKey, Root), Signable>,
-    /// By validator: each signature, and the nodes that released it.
     by_validator: BTreeMap<GroupKey, BTreeMap<Signature, BTreeSet<usize>>>,
 }
 
@@ -79,20 +78,17 @@ impl Released {
         })
     }
 
-    /// All that the node released for the validator.
     pub(crate) fn of_node(&self, node: usize, key: &GroupKey) -> impl Iterator<Item = Signature> {
         let releases = self.by_validator.get(key).into_iter().flatten();
         releases.filter(move |(_, nodes)| nodes.contains(&node)).map(|(signature, _)| *signature)
     }
 
-    /// All that the node released.
     pub(crate) fn all_of_node(&self, node: usize) -> impl Iterator<Item = (GroupKey, Signature)> {
         let keys = self.by_validator.keys();
         keys.flat_map(move |key| self.of_node(node, key).map(|signature| (*key, signature)))
     }
 }
 
-/// The slashing conditions of the consensus specification.
 pub(crate) fn are_slashable((a, a_root): Signature, (b, b_root): Signature) -> bool {
     match (a, b) {
         (Signable::Block { slot: a }, Signable::Block { slot: b }) => a == b && a_root != b_root,
@@ -117,7 +113,6 @@ mod tests {
     const ONE: Signature = (Signable::Block { slot: eth::Slot(7) }, Root([1; 32]));
     const OTHER: Signature = (Signable::Block { slot: eth::Slot(7) }, Root([2; 32]));
 
-    /// Nodes whose ledgers permitted both.
     fn permitted(nodes: usize) -> Released {
         let mut released = Released::default();
         for (node, (what, root)) in (0..nodes).flat_map(|node| [(node, ONE), (node, OTHER)]) {

@@ -23,7 +23,6 @@ fn usual(conditions: Worlds, kind: DutyKind, measure: Measure) -> Option<f64> {
 }
 
 impl Costs {
-    /// A message for each average that is too high.
     pub fn excesses(&self) -> Vec<String> {
         let mut excesses = Vec::new();
         for ((conditions, kind), averages) in &self.0 {

@@ -25,7 +25,6 @@ pub(crate) struct Meter {
     /// How often, and how much in all.
     sums: BTreeMap<(DutyKind, Measure), (i64, i64)>,
     published: BTreeSet<(usize, Duty)>,
-    /// When rounds were proposed in.
     proposals: BTreeMap<(Duty, Round), i64>,
     /// When nodes changed rounds last.
     round_changes: BTreeMap<(usize, Duty), i64>,
@@ -37,7 +36,6 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// Measures the duties of these slots.
     pub(crate) fn of(slots: Range<u64>) -> Meter {
         Meter { slots, ..Meter::default() }
     }
@@ -67,7 +65,6 @@ impl Meter {
         }
     }
 
-    /// A node sends a consensus message.
     pub(crate) fn sent(&mut self, node: usize, to: To, duty: Duty, draft: &Draft, at: Moment) {
         if !self.measures(duty) {
             return;
@@ -98,7 +95,6 @@ impl Meter {
         }
     }
 
-    /// A node decides.
     pub(crate) fn decided(&mut self, node: usize, duty: Duty, round: Round, at: Moment) {
         if !self.measures(duty) {
             return;

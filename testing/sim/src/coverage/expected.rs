@@ -7,7 +7,6 @@ use super::{Case, Coverage, EventKind, FaultKind, InputKind, OutputKind, Rejecti
 /// Worlds that a run needs for the comparison.
 pub const ENOUGH_WORLDS: u64 = 10_000;
 
-/// Whether worlds reach a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// Some of so many worlds do.
@@ -21,7 +20,6 @@ pub enum Expected {
 const YES: Expected = Expected::Reached;
 const FEW: Expected = Expected::Rare;
 
-/// The engine does not give this reason here.
 const NOT: Expected = Expected::Unreached("the engine does not give this reason here");
 const HANDOVER: Expected = Expected::Unreached("needs a cluster that changes its key shares");
 const LOAD: Expected = Expected::Unreached("needs thousands of requests at once");
@@ -178,7 +176,6 @@ const fn is_seen_in_own_values(reason: Reason) -> bool {
     )
 }
 
-/// Whether worlds reach a reason to refuse votes on a payload.
 const fn of_payload_vote(reason: Reason) -> Expected {
     match reason {
         Reason::ForeignValidator | Reason::HeadUnknown | Reason::PayloadDiffers => YES,

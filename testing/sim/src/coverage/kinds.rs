@@ -14,11 +14,9 @@ macro_rules! kinds {
     ($(#[$about:meta])* $name:ident of $of:ty { $($pattern:pat => $kind:ident),+ $(,)? }) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[allow(missing_docs, reason = "the names say it")]
         pub enum $name { $($kind),+ }
 
         impl $name {
-            /// All of them.
             pub const ALL: &'static [$name] = &[$($name::$kind),+];
         }
 
@@ -31,7 +29,6 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// Inputs of an engine.
     InputKind of Input {
         Input::Tick => Tick,
         Input::Leave => Leave,
@@ -113,7 +110,6 @@ kinds! {
 }
 
 kinds! {
-    /// Outputs of an engine.
     OutputKind of Output {
         Output::Resolve(_) => Resolve,
         Output::Fetch { what: Fetch::Attestation(_), .. } => FetchAttestation,
@@ -191,7 +187,6 @@ kinds! {
 }
 
 kinds! {
-    /// The kinds of engine events.
     EventKind of EngineEvent {
         EngineEvent::Started(_) => Started,
         EngineEvent::RoundTimeout { missing: Missing::Proposal, .. } => RoundLackedProposal,
@@ -263,7 +258,6 @@ kinds! {
 type MessageFacts = (Kind, To, bool, bool, bool);
 
 kinds! {
-    /// Consensus messages of an engine.
     MessageKind of MessageFacts {
         (Kind::PrePrepare, To::All, false, _, _) => Proposes,
         (Kind::PrePrepare, To::All, true, false, _) => ProposesAfterRoundChanges,
@@ -286,7 +280,6 @@ kinds! {
 }
 
 kinds! {
-    /// Faults of a peer.
     FaultKind of DutyFault {
         DutyFault::Consensus(qbft::FaultKind::UnknownPeer) => UnknownPeer,
         DutyFault::Consensus(qbft::FaultKind::NoValue) => NoValue,
@@ -315,7 +308,6 @@ kinds! {
 }
 
 kinds! {
-    /// The kinds of ledger rejections.
     RejectionKind of Rejection {
         Rejection::UnknownValidator => UnknownValidator,
         Rejection::DutyMismatch => DutyMismatch,
@@ -339,7 +331,6 @@ kinds! {
 }
 
 kinds! {
-    /// Values that a cluster agrees on.
     ValueKind of duty::Content {
         duty::Content::Attester(_) => Attestation,
         duty::Content::Proposer { .. } => Block,

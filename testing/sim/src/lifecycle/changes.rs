@@ -10,10 +10,8 @@ use reconfiguration::{
 use super::disk::{Disk, Journal, NextDirectory, hash};
 use super::world::{GivenUp, KEYS, Lock, Machine, OtherClient, World};
 
-/// The most changes of a world.
 const MOST_LOCKS: usize = 8;
 
-/// The most changes of a world that are given up.
 const MOST_GIVEN_UP: usize = 3;
 
 impl World {

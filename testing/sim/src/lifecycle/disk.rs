@@ -11,7 +11,6 @@ use reconfiguration::{Id, ReplacementProofs};
 
 use crate::ceremony::Signer;
 
-/// The hash of the lock with this number.
 pub(super) fn hash(lock: usize) -> Root {
     Root([lock as u8; 32])
 }
@@ -19,7 +18,6 @@ pub(super) fn hash(lock: usize) -> Root {
 /// Partial exits by their epoch. Each has the threshold that its operator knew when it signed, which only the checker reads.
 pub(super) type Exits = BTreeMap<Epoch, usize>;
 
-/// The directory of the next lock.
 #[derive(Clone, Default)]
 pub(super) struct NextDirectory {
     pub(super) lock: usize,
@@ -29,7 +27,6 @@ pub(super) struct NextDirectory {
     pub(super) is_switching: bool,
     pub(super) has_journal: bool,
     pub(super) exits: Exits,
-    /// Whether the switch has moved these exits into their place.
     pub(super) are_exits_moved: bool,
 }
 
@@ -47,13 +44,11 @@ pub(super) struct Disk {
     pub(super) signer: Signer,
     /// A lock with the shares for which the ledger was made. `None` after a switch has moved the ledger away.
     pub(super) ledger_of: Option<usize>,
-    /// The lock whose keystores are in the directory of keystores.
     pub(super) keystores_of: usize,
     /// The lock whose shares no process has used, and the last epoch of the shares before them.
     pub(super) unused: Option<(usize, Epoch)>,
     pub(super) is_after_charon: bool,
     pub(super) journal: Option<Journal>,
-    /// What [`ReplacementProofs::to_json`] has made.
     pub(super) proofs: Vec<u8>,
     pub(super) next: Option<NextDirectory>,
     /// A next lock with added validators that a switch has archived, because the key shares seemed to be replaced.
@@ -143,7 +138,6 @@ impl Disk {
         }
     }
 
-    /// The present lock and the next one.
     pub(super) fn own_locks(&self) -> impl Iterator<Item = usize> + use<> {
         [self.lock].into_iter().chain(self.next.as_ref().map(|next| next.lock))
     }

@@ -9,7 +9,6 @@ use super::disk::{Disk, hash};
 use super::world::{Machine, World};
 use crate::world::fake;
 
-/// The most backups of a world.
 const MOST_BACKUPS: usize = 200;
 
 impl World {
@@ -192,7 +191,6 @@ impl World {
         self.trace(at, "backup", &[number as i64]);
     }
 
-    /// One snapshot returns, and often another one with the same lock.
     fn boot_snapshots(&mut self) {
         if self.snapshots.is_empty() {
             return;

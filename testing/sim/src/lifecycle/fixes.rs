@@ -6,7 +6,6 @@ use super::disk::Journal;
 use super::world::World;
 
 impl World {
-    /// Returns whether any node has needed help.
     pub(super) fn apply_fixes(&mut self) -> bool {
         let mut has_helped = false;
         for at in self.running() {

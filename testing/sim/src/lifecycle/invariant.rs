@@ -1,6 +1,5 @@
 //! The names of what the checker demands.
 
-/// What has to hold in the lifecycle of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invariant {
     /// Old and new shares never both reach a threshold in one epoch.

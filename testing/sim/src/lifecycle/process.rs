@@ -136,7 +136,6 @@ impl World {
         })
     }
 
-    /// Returns what each operator's node reports to the node on this machine.
     pub(super) fn operators(&self, at: usize) -> BTreeMap<PeerIndex, Operator> {
         let own = &self.machines[at];
         let reported = |operator: usize| {

@@ -17,11 +17,9 @@ use super::world::{Flaw, Process, World};
 /// The default of `--doppelganger-epochs`.
 const QUIET_EPOCHS: u64 = 2;
 
-/// For how many epochs a slow remote signer lacks the new shares.
 const REMOTE_SIGNER_EPOCHS: u64 = 4;
 
 impl World {
-    /// Starts the node of a machine that is on.
     pub(super) fn start(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         if !machine.is_on {

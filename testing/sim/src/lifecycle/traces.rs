@@ -3,7 +3,6 @@
 
 use super::world::World;
 
-/// The slots of an epoch, as the ledgers count them.
 const SLOTS_PER_EPOCH: i64 = 32;
 
 impl World {
@@ -21,14 +20,12 @@ impl World {
         self.trace.note(self.epoch.0 as i64 * SLOTS_PER_EPOCH, event, numbers);
     }
 
-    /// There are new key shares.
     pub(super) fn trace_lock(&mut self, lock: usize) {
         let begins_after = self.generation(lock).last_old_epoch.map_or(-1, |last| last.0 as i64);
         let facts = [self.traced_lock(lock), begins_after, self.locks[lock].threshold() as i64];
         self.trace_cluster("lock", &[&facts, &self.traced_operators(&self.locks[lock].operators)]);
     }
 
-    /// These operators have made the latest lock.
     pub(super) fn trace_completion(&mut self, dealers: &[usize]) {
         let locks = [self.latest(), self.latest() - 1].map(|lock| self.traced_lock(lock));
         self.trace_cluster("complete", &[&locks, &self.traced_operators(dealers)]);
@@ -43,7 +40,6 @@ impl World {
         }
     }
 
-    /// The machine's disk is a new copy of this snapshot.
     pub(super) fn trace_snapshot(&mut self, at: usize, snapshot: usize) {
         self.copies += 1;
         let disk = &mut self.machines[at].disk;
@@ -52,7 +48,6 @@ impl World {
         self.trace(at, "snapshot", &[snapshot as i64, is_marked.into()]);
     }
 
-    /// The machine's disk is a new copy of this backup.
     pub(super) fn trace_restore(&mut self, at: usize, backup: usize) {
         self.copies += 1;
         self.machines[at].disk.past.number = self.copies;

@@ -18,7 +18,6 @@ use super::invariant::Invariant;
 use crate::ceremony::Signer;
 use crate::world::fake::{self, Random};
 
-/// The node keys of all operators that a world can have.
 pub(super) static KEYS: LazyLock<Vec<(NodeKey, NodePublicKey)>> = LazyLock::new(|| {
     let keys = (1..=100).flat_map(|number| NodeKey::from_bytes(&[number; 32]));
     keys.map(|key| (key.clone(), key.public_key())).collect()
@@ -54,11 +53,8 @@ pub enum Flaw {
 /// How often the cases of interest came up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Changes of the lock.
     pub changes: u64,
-    /// Changes that remove a validator.
     pub removals: u64,
-    /// Changes that import a validator.
     pub imports: u64,
     /// Those imports in which a validator returns to the cluster.
     pub returns: u64,
@@ -66,11 +62,9 @@ pub struct Counts {
     pub barred: u64,
     /// Removed validators whose shares a threshold of operators have exported.
     pub handed_over: u64,
-    /// Restored backups.
     pub restores: u64,
     /// Snapshots that were rolled back, or have booted beside the operator's present machine.
     pub snapshots: u64,
-    /// The number of share bundles that restored nodes have accepted.
     pub share_bundles: u64,
     /// Ends that nodes without a promise have learned.
     pub replacements: u64,
@@ -80,7 +74,6 @@ pub struct Counts {
     pub kills: u64,
     /// One if a node has published an exit.
     pub exits: u64,
-    /// Slashings, which engage the brake.
     pub slashings: u64,
     /// Changes that were given up, and whose end was declared void.
     pub voided: u64,
@@ -93,9 +86,7 @@ pub(super) struct Lock {
     pub(super) own: OwnLock,
     pub(super) operators: Vec<usize>,
     pub(super) validators: BTreeSet<usize>,
-    /// How many imports have led to it.
     pub(super) imports: usize,
-    /// The change that has made it.
     pub(super) id: Id,
 }
 
@@ -178,13 +169,15 @@ impl Machine {
     }
 }
 
-/// A client outside the cluster.
 #[derive(Clone, Copy)]
 pub(super) enum OtherClient {
     /// It attests up to and including this epoch.
-    Previous { until: Epoch },
-    /// It attests from this epoch on.
-    Recipient { from: Epoch },
+    Previous {
+        until: Epoch,
+    },
+    Recipient {
+        from: Epoch,
+    },
 }
 
 /// A change that the cluster has given up, although a liar can prove its end.
@@ -248,7 +241,6 @@ pub(super) struct World {
     pub(super) states: Vec<Discriminant<SharesState>>,
     pub(super) fixes: Vec<Fix>,
     pub(super) counts: Counts,
-    /// How many disks were made from backups.
     pub(super) copies: usize,
     pub(super) lines: Vec<String>,
     pub(super) trace: crate::trace::Trace,
@@ -345,7 +337,6 @@ impl World {
         self.generation(lock).shares
     }
 
-    /// The true last epoch of this lock's shares.
     pub(super) fn last_epoch(&self, lock: usize) -> Option<Epoch> {
         let later = (lock..self.locks.len()).find(|later| self.shares(*later) != self.shares(lock))?;
         self.generation(later).last_old_epoch
@@ -408,7 +399,6 @@ impl World {
             .map(|(number, _)| number)
     }
 
-    /// Whether this operator's shares of that lock exist anywhere.
     pub(super) fn can_get(&self, operator: usize, lock: usize) -> bool {
         Some(operator) == self.liar
             || self

@@ -9,14 +9,12 @@ use crate::checker::Violation;
 use crate::faults::Fault;
 use crate::world::World;
 
-/// How long a restart takes.
 const RESTART_MS: i64 = 600;
 
 /// How long a lost connection stays lost.
 const AWAY_MS: i64 = 300;
 
 impl World {
-    /// Whether the cluster tolerates the problem in addition to these dead nodes.
     pub(crate) fn tolerates(&self, routine_fault: RoutineFault, dead: &[usize]) -> bool {
         let is_free =
             self.checks.excluded.is_empty() && !self.checks.has_too_many_liars() && !self.has_liar();

@@ -15,14 +15,11 @@ pub(super) const SLOTS_PER_EPOCH: u64 = 4;
 
 const EPOCHS: u64 = 11;
 
-/// Who else signs for the validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Nobody.
     NoSecondSigner,
     /// The validators have moved to other machines or key shares, and the world's nodes start again later.
     OutdatedGroup,
-    /// A client with the full keys starts beside the running cluster.
     FullKeyClient,
 }
 
@@ -35,10 +32,8 @@ pub(super) enum Action {
     SwitchShares { node: usize, has_new_shares: bool },
 }
 
-/// A world and its course.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// Who else signs.
     pub kind: Kind,
     pub(super) settings: Settings,
     /// Each action happens just before its slot.
@@ -50,7 +45,6 @@ pub struct Script {
 }
 
 impl Script {
-    /// Draws the script of a seed.
     pub fn new(kind: Kind, seed: u64) -> Script {
         let mut random = Random::new(seed ^ 0x05ec_00d5);
         let nodes = [3, 4, 4, 4, 4, 4, 5, 7][random.below(8)];

@@ -21,19 +21,14 @@ use super::{Event, World};
 pub struct Memory {
     /// The latest head that the node has announced in place of its beacon node.
     pub(super) peers_head: Option<(Slot, Root)>,
-    /// Complete selection proofs.
     pub selections: BTreeMap<(Slot, ValidatorIndex), SignatureBytes>,
-    /// Complete selection proofs of sync subcommittees.
     pub sync_selections: BTreeMap<(Slot, SubcommitteeIndex, ValidatorIndex), SignatureBytes>,
-    /// The attestation data that it received.
     pub attested: BTreeMap<Slot, AttestationData>,
-    /// The heads it signed.
     pub heads: BTreeMap<Slot, Root>,
     /// The blocks that it signed, whose payloads it has to sign too.
     pub blocks: BTreeMap<Slot, Root>,
 }
 
-/// When in the slot aggregates are due.
 const AGGREGATES_MS: i64 = 8_000;
 
 impl World {
@@ -90,7 +85,6 @@ impl World {
         }
     }
 
-    /// The client's partial selection proofs of an epoch.
     pub fn selections(&self, node: usize, epoch: Epoch) -> Vec<BeaconCommitteeSelection> {
         let first = self.spec.first_slot(epoch).0;
         let slots = (first..first + self.spec.slots_per_epoch).map(Slot);
@@ -99,7 +93,6 @@ impl World {
         on_duty.map(|duty| self.selection(node, &duty)).collect()
     }
 
-    /// One partial selection proof.
     pub fn selection(&self, node: usize, duty: &AttesterDuty) -> BeaconCommitteeSelection {
         let AttesterDuty { slot, validator_index, .. } = *duty;
         let signed = Signed::CommitteeSelection { slot, validator: validator_index };
@@ -135,7 +128,6 @@ impl World {
         }
     }
 
-    /// The client's partial selection proofs as a sync committee member.
     pub fn sync_selections(&self, node: usize, slot: Slot) -> Vec<SyncCommitteeSelection> {
         let mut selections = Vec::new();
         for member in self.chain.signing_members(slot) {
@@ -222,7 +214,6 @@ impl World {
         self.hand_in_later(node, ClientAction::SyncMessages(slot), Submission::SyncMessages(messages));
     }
 
-    /// The client's sync committee messages.
     pub fn sync_messages(&self, node: usize, slot: Slot, block: Root) -> Vec<SyncCommitteeMessage> {
         let sign = |member: duty::SyncMember| {
             let signed = Signed::SyncMessage { slot, block, validator: member.validator };
@@ -259,7 +250,6 @@ impl World {
         self.hand_in_later(node, what, Submission::Aggregates(signed));
     }
 
-    /// The attesters of the slot that the client knows to be selected.
     fn client_is_selected(&self, node: usize, slot: Slot) -> Vec<AttesterDuty> {
         let memory = &self.nodes[node].memory;
         let is_selected = |duty: &AttesterDuty| {

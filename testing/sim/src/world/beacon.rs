@@ -62,7 +62,6 @@ impl Chain {
         Some(value(content))
     }
 
-    /// The attestation data with which the beacon node responds, right or wrong.
     pub(super) fn served_data(&self, slot: Slot, beacon: &Beacon) -> Option<AttestationData> {
         let mut data = self.attestation_data(slot, beacon);
         if let Some(invalid_data) = beacon.invalid_data {
@@ -75,7 +74,6 @@ impl Chain {
         (beacon.serves_duties() && !(beacon.caches && data.slot > slot)).then_some(data)
     }
 
-    /// The attestation data with that root, on any branch.
     fn attested(&self, slot: Slot, data_root: Root) -> Option<AttestationData> {
         let views = (0..3).flat_map(|head| (0..2).map(move |fork| (head, fork)));
         let views =
@@ -95,7 +93,6 @@ impl Chain {
     }
 }
 
-/// An aggregate of the votes of these committee members.
 pub fn aggregate(
     preset: Preset,
     data: AttestationData,
@@ -119,7 +116,6 @@ pub fn contribution(
         .expect("a subcommittee has eight places")
 }
 
-/// A value with a simulated encoding.
 pub fn value(content: Content) -> Value {
     let bytes: Vec<u8> = match &content {
         Content::Attester(set) => {

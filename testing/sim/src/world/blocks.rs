@@ -21,23 +21,17 @@ const SEARCH_MS: i64 = 8_000;
 /// How long after its publication the other nodes' beacon nodes show a block.
 const GOSSIP_MS: i64 = 400;
 
-/// What became of the cluster's blocks.
 #[derive(Debug, Default)]
 pub(super) struct Blocks {
-    /// The process that holds the payload of each blinded block.
     builders: BTreeMap<Root, usize>,
     /// The blocks that honest nodes have decided without their payloads.
     held: BTreeMap<Slot, Root>,
-    /// Whom each payload envelope pays.
     envelopes: BTreeMap<Root, Address>,
-    /// The blocks and payloads that the chain has, also from liars.
     on_chain: BTreeSet<Duty>,
-    /// The slots in which each process has crashed.
     failures: BTreeSet<(usize, Slot)>,
 }
 
 impl Blocks {
-    /// Keeps the fee recipients of the envelopes in an engine's input.
     pub(super) fn note_envelopes(&mut self, input: &Input) {
         let mut note = |block: &Proposal| {
             if let Some(root) = block.own_payload_root().filter(|_| !block.is_payload_held()) {
@@ -86,7 +80,6 @@ impl World {
         (value(Content::Proposer { key, proposal }), whole)
     }
 
-    /// Notes the block that a node's validator client is given.
     pub(super) fn note_decided_block(&mut self, block: &Proposal) {
         if block.is_payload_held() {
             self.blocks.held.insert(block.slot(), block.block_root());
@@ -107,12 +100,10 @@ impl World {
         self.blocks.builders.get(self.blocks.held.get(&slot)?).copied()
     }
 
-    /// Whether the process has crashed in the slot.
     pub(crate) fn has_crashed_in(&self, node: usize, slot: Slot) -> bool {
         self.blocks.failures.contains(&(node, slot))
     }
 
-    /// Whether the node can get a threshold of partial signatures, combine them and publish.
     pub(crate) fn can_publish(&self, node: usize) -> bool {
         let it = &self.nodes[node];
         let honest = self.reachable_from(node).into_iter().filter(|peer| self.is_honest(*peer));
@@ -120,7 +111,6 @@ impl World {
         runs && it.has_beacon() && 1 + honest.count() >= self.settings.threshold()
     }
 
-    /// Whether the chain has the block or payload, whoever has published it.
     pub fn is_on_chain(&self, duty: Duty) -> bool {
         self.blocks.on_chain.contains(&duty)
     }

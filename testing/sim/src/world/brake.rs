@@ -9,10 +9,8 @@ use super::World;
 use super::chain::validator_index;
 use crate::checker::Invariant;
 
-/// What a world knows of one node's brake.
 #[derive(Debug, Default)]
 pub struct BrakeState {
-    /// What its disk has.
     pub stored: BrakeRecord,
     /// Whether the node's current engine has been notified of a slashing.
     is_notified: bool,
@@ -26,7 +24,6 @@ fn reported() -> BTreeSet<ValidatorIndex> {
 }
 
 impl World {
-    /// Gives a new engine the brake of its disk.
     pub(super) fn read_brake(&mut self, node: usize) {
         self.nodes[node].brake.is_notified = false;
         let stored = self.nodes[node].brake.stored.clone();
@@ -75,7 +72,6 @@ impl World {
         self.nodes.iter().any(|node| node.brake.was_notified)
     }
 
-    /// The node's operator acknowledges the slashing.
     pub fn acknowledge_slashing(&mut self, node: usize) {
         self.nodes[node].brake.stored.acknowledged = reported();
         self.step(node, Input::Brake(self.nodes[node].brake.stored.clone()));

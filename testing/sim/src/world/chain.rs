@@ -17,10 +17,8 @@ use super::fake::{hash, key};
 
 pub use super::beacon::FEE_RECIPIENT;
 
-/// The fee recipient of the payloads that builders have.
 pub(super) const BUILDER: Address = Address([6; 20]);
 
-/// The simulated chain.
 #[derive(Clone, Debug)]
 pub struct Chain {
     pub(super) spec: Spec,
@@ -32,7 +30,6 @@ pub struct Chain {
     sync_period: u64,
     /// The shuffling from an epoch on. A reorganisation changes it.
     shufflings: BTreeMap<Epoch, u64>,
-    /// The graffiti of the blocks that are built on it.
     pub(super) graffiti: [u8; 32],
     /// Exited validators. They stay in the sync committee.
     pub exited: BTreeSet<u8>,
@@ -42,7 +39,6 @@ pub struct Chain {
     pub empty_slots: BTreeSet<Slot>,
     /// Further slots in which the cluster proposes. Nodes learn them only if they are set two epochs ahead.
     pub given_blocks: BTreeSet<Slot>,
-    /// The fork that misled beacon nodes follow.
     pub invalid_fork: Option<InvalidFork>,
 }
 
@@ -56,7 +52,6 @@ pub struct InvalidFork {
 }
 
 impl Chain {
-    /// The chain of a new world.
     pub fn new(spec: Spec, settings: &Settings, cryptography: Cryptography) -> Chain {
         let Settings { validators, propose_every, committee_length, sync_members, sync_period, .. } =
             *settings;
@@ -78,7 +73,6 @@ impl Chain {
         }
     }
 
-    /// The chain with the duties that the beacon node reports.
     pub(super) fn seen_by(&self, beacon: &Beacon) -> Chain {
         let mut chain = self.clone();
         if let Some(shuffling) = beacon.shuffling {
@@ -87,12 +81,10 @@ impl Chain {
         chain
     }
 
-    /// The slot and branch of the beacon node's latest block up to that slot.
     pub(super) fn tip(&self, slot: Slot, beacon: &Beacon) -> (Slot, u8) {
         self.latest_block(beacon.head_slot(slot), if beacon.is_misled { INVALID } else { beacon.head })
     }
 
-    /// The slot and branch of the latest block up to that slot that the branch has or descends from.
     pub(super) fn latest_block(&self, slot: Slot, branch: u8) -> (Slot, u8) {
         if branch == INVALID && self.invalid_fork.is_some_and(|fork| fork.from <= slot) {
             return (slot, INVALID);
@@ -101,7 +93,6 @@ impl Chain {
         (filled.unwrap_or_default(), if branch == INVALID { 0 } else { branch })
     }
 
-    /// The root of the beacon node's latest block up to that slot.
     pub fn head_root(&self, slot: Slot, beacon: &Beacon) -> Root {
         let (slot, branch) = self.tip(slot, beacon);
         block_root(slot, branch)
@@ -113,7 +104,6 @@ impl Chain {
         self.last_justified = Some(self.spec.epoch_of(from));
     }
 
-    /// Whether the checkpoint is a block of the invalid fork.
     pub fn is_invalid(&self, checkpoint: Checkpoint) -> bool {
         checkpoint.root == block_root(self.spec.first_slot(checkpoint.epoch), INVALID)
     }
@@ -128,12 +118,10 @@ impl Chain {
         self.shufflings.insert(from, shuffling);
     }
 
-    /// The latest shuffling.
     pub fn shuffling(&self) -> u64 {
         self.shufflings.last_key_value().map_or(0, |(_, shuffling)| *shuffling)
     }
 
-    /// The attesters of the slot.
     pub fn attesters(&self, slot: Slot) -> Vec<AttesterDuty> {
         let epoch = self.spec.epoch_of(slot);
         let place = slot.0 - self.spec.first_slot(epoch).0;
@@ -206,7 +194,6 @@ impl Chain {
         self.sync_members(self.spec.epoch_of(Slot(slot.0 + 1)))
     }
 
-    /// Returns the assignments that are selected to contribute in the slot, and their validators.
     pub fn contributors(&self, slot: Slot) -> Vec<(Assignment, ValidatorIndex)> {
         let assignments = |member: SyncMember| {
             let assignment =
@@ -222,7 +209,6 @@ impl Chain {
         self.signing_members(slot).into_iter().flat_map(assignments).filter(is_selected).collect()
     }
 
-    /// The duties of an epoch, as a beacon node reports them.
     pub fn duties(&self, epoch: Epoch) -> EpochDuties {
         let first = self.spec.first_slot(epoch).0;
         let slots = || (first..first + self.spec.slots_per_epoch).map(Slot);
@@ -245,7 +231,6 @@ impl Chain {
         Root(hash(&[b"dependent", &epoch.0.to_le_bytes(), &self.shuffling_of(epoch).to_le_bytes()]))
     }
 
-    /// The head event of the slot.
     pub fn head(&self, slot: Slot, beacon: &Beacon) -> Head {
         let epoch = self.spec.epoch_of(slot);
         Head {
@@ -257,7 +242,6 @@ impl Chain {
         }
     }
 
-    /// The attestation data of the beacon node.
     pub fn attestation_data(&self, slot: Slot, beacon: &Beacon) -> AttestationData {
         let target = self.spec.epoch_of(slot);
         // Without the block of an epoch's first slot, the block before is the checkpoint.
@@ -304,12 +288,10 @@ impl Chain {
         Proposal::new(Fork::Fulu, &block).expect("Fulu has these containers")
     }
 
-    /// A block of the slot's proposer.
     pub fn block(&self, slot: Slot, randao_reveal: SignatureBytes, parent: Root, fees: Address) -> Proposal {
         self.built(slot, randao_reveal, parent, (fees, Builds::Payload(None)))
     }
 
-    /// A block of the slot's proposer with that in it.
     pub fn built(
         &self,
         slot: Slot,
@@ -388,17 +370,14 @@ pub(super) fn old_block(contents: &BlockContents) -> Proposal {
     Proposal::new(Fork::Fulu, contents).expect("Fulu has these containers")
 }
 
-/// The validator's index on the chain.
 pub fn validator_index(validator: u8) -> ValidatorIndex {
     ValidatorIndex(1_000 + u64::from(validator))
 }
 
-/// The root of a slot's block on one of the branches.
 pub fn block_root(slot: Slot, branch: u8) -> Root {
     Root(hash(&[b"block", &slot.0.to_le_bytes(), &[branch]]))
 }
 
-/// The slot and branch of a recent block.
 pub fn block(root: Root, until: Slot) -> Option<(Slot, u8)> {
     let recent = until.0.saturating_sub(8)..=until.0;
     let mut blocks = recent.flat_map(|slot| (0..=INVALID).map(move |branch| (Slot(slot), branch)));

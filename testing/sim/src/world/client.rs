@@ -12,10 +12,8 @@ use super::fake::key;
 use super::{Event, Node, World};
 use crate::checker::Invariant;
 
-/// How a validator client behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Client {
-    /// It works correctly.
     Honest,
     /// It sends no requests.
     Absent,
@@ -25,7 +23,6 @@ pub enum Client {
     Twice,
     /// It signs another head than it received.
     SignsSomethingElse,
-    /// It has another node's key share.
     WrongShare,
     /// It uses its partial selection proofs instead of the complete ones.
     OwnProofs,
@@ -49,28 +46,18 @@ impl Client {
     ];
 }
 
-/// What a client requests and submits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClientAction {
-    /// Attestation data.
     Attestation(Slot),
-    /// A block.
     Block(Slot),
-    /// Selection proofs of the slots of an epoch.
     CommitteeSelections(Epoch),
-    /// The selection proofs for the client's sync committee assignments.
     SyncSelections(Slot),
-    /// The aggregate of a committee.
     Aggregate(Slot, CommitteeIndex),
-    /// The contribution of a subcommittee.
     Contribution(Slot, SubcommitteeIndex),
-    /// The head for sync committee messages.
     SyncMessages(Slot),
     /// An exit. It needs no request.
     Exit(Epoch),
-    /// The payload of a block that it signed.
     Payload(Slot),
-    /// What to vote on a payload.
     PayloadVote(Slot),
     /// The preferences of a slot's proposer. They need no request.
     Preferences(Slot),
@@ -79,7 +66,6 @@ pub enum ClientAction {
 }
 
 impl World {
-    /// Schedules the client's requests of a slot.
     pub(super) fn client_begins_slot(&mut self, node: usize, slot: Slot) {
         self.plan_alike((node, slot, 1), |world| world.client_plans_slot(node, slot));
     }
@@ -163,14 +149,12 @@ impl World {
         }
     }
 
-    /// Sends any request.
     pub fn put(&mut self, node: usize, what: ClientAction, query: ClientQuery) {
         if let Some(request) = self.request(node, what) {
             self.step(node, Input::Query { request, query });
         }
     }
 
-    /// Sends any submission.
     pub fn hand_in(&mut self, node: usize, what: ClientAction, submission: Submission) {
         self.submit(node, what, submission);
     }
@@ -225,7 +209,6 @@ impl World {
         );
     }
 
-    /// The client's attestation for each validator on duty.
     pub fn attestations(&self, node: usize, data: AttestationData) -> Vec<SingleAttestation> {
         // The signature covers neither validator nor committee.
         let root = Signed::Attestation { data, validator: None, committee: CommitteeIndex(0) }
@@ -272,7 +255,6 @@ impl World {
         self.hand_in_later(node, ClientAction::Block(proposer.slot), Submission::Block(Box::new(block)));
     }
 
-    /// The operator signs an exit with its client.
     pub fn client_exits(&mut self, node: usize, validator: u8, epoch: Epoch) {
         let message = VoluntaryExit { epoch, validator_index: validator_index(validator) };
         let root = Signed::Exit(message).signing_root(&self.spec);
@@ -291,12 +273,10 @@ impl World {
         self.schedule(at, Event::Submit { node, what, submission: Box::new(submission) });
     }
 
-    /// Whether the client can sign for the validator in that slot.
     pub(super) fn client_has_key(&self, node: usize, slot: Slot, validator: ValidatorIndex) -> bool {
         self.nodes[node].client != Client::LosesKeys || !(slot.0 + validator.0).is_multiple_of(3)
     }
 
-    /// The client's partial signature of a root.
     pub fn client_signs(&self, node: usize, key: &GroupKey, root: Root) -> SignatureBytes {
         let Node { peer, client, .. } = &self.nodes[node];
         let holds = if *client == Client::WrongShare { (peer + 1) % self.settings.nodes } else { *peer };
@@ -304,7 +284,6 @@ impl World {
     }
 }
 
-/// The share index of a node.
 pub fn share(node: usize) -> bls::ShareIndex {
     bls::ShareIndex::new(u8::try_from(node + 1).expect("a few nodes"))
         .expect("a position plus one is not zero")

@@ -66,7 +66,6 @@ impl Cryptography {
         Cryptography::Real(Rc::new(Keys { threshold, validators, signed: RefCell::default() }))
     }
 
-    /// A partial signature of a root.
     pub fn sign(&self, key: &GroupKey, share: ShareIndex, root: Root) -> SignatureBytes {
         match self {
             Cryptography::Simulated => fake::sign(key, share, root),
@@ -74,7 +73,6 @@ impl Cryptography {
         }
     }
 
-    /// The group signature of a root.
     pub fn group_sign(&self, key: &GroupKey, root: Root) -> SignatureBytes {
         match self {
             Cryptography::Simulated => fake::group_sign(key, root),
@@ -82,7 +80,6 @@ impl Cryptography {
         }
     }
 
-    /// Whether a partial or group signature is valid.
     pub(super) fn verify(&self, item: &Verify) -> bool {
         match self {
             Cryptography::Simulated => fake::verify(item),

@@ -7,7 +7,6 @@ use slashing::{DutyId, Fault, Handover, Item, Ledger, MemoryStore, Present, Requ
 use super::World;
 use super::fake::{key, keys};
 
-/// The state of a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
     /// It can be read and written.
@@ -28,7 +27,6 @@ pub(super) fn empty(spec: &Spec, validators: u8) -> Ledger<MemoryStore> {
     ledger
 }
 
-/// Whether the record survives a power loss.
 pub(super) fn is_durable(ledger: Option<&Ledger<MemoryStore>>, key: &GroupKey, root: Root) -> bool {
     ledger.is_some_and(|ledger| ledger.store().is_durable(key, root))
 }

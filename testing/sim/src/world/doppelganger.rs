@@ -19,10 +19,8 @@ const SIGNS_OF_LIFE: [DutyKind; 6] = [
     DutyKind::PayloadAttestation,
 ];
 
-/// How a cluster with split keys begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SplitKeys {
-    /// The epochs that the nodes' doppelganger check demands to be quiet.
     pub quiet_epochs: u64,
     /// The last epoch in which the previous validator client attests with the whole keys. `None` if it was stopped in time.
     pub other_client_until: Option<Epoch>,

@@ -27,22 +27,15 @@ pub struct Endpoints {
     others: Vec<Beacon>,
     /// How many beacon nodes the running engine knows.
     known: usize,
-    /// The engine's latest ranking.
     pub ranking: Ranking,
-    /// The heads that it has followed.
     pub followed: Vec<(Time, BeaconNodeId, Head)>,
-    /// Its requests for attestation data.
     pub requested: Vec<(BeaconNodeId, Slot)>,
-    /// The blocks that they have built.
     pub built: Vec<(BeaconNodeId, Root)>,
-    /// The signing roots for which the node has requested a permit from its ledger.
     pub permits: Vec<(Duty, Root)>,
 }
 
-/// A fault of one beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndpointFault {
-    /// It refuses connections.
     Down,
     /// It takes requests and never responds.
     Hung,
@@ -103,22 +96,18 @@ impl Endpoints {
 }
 
 impl Node {
-    /// Its beacon node at that position.
     pub fn beacon_at(&self, position: usize) -> &Beacon {
         position.checked_sub(1).map_or(&self.beacon, |other| &self.endpoints.others[other])
     }
 
-    /// The same, to change it.
     pub fn beacon_at_mut(&mut self, position: usize) -> &mut Beacon {
         position.checked_sub(1).map_or(&mut self.beacon, |other| &mut self.endpoints.others[other])
     }
 
-    /// All its beacon nodes.
     pub fn beacons_mut(&mut self) -> impl Iterator<Item = &mut Beacon> {
         std::iter::once(&mut self.beacon).chain(&mut self.endpoints.others)
     }
 
-    /// These beacon nodes, as far as they respond.
     pub(super) fn responding<'a>(
         &'a self,
         ids: &'a [BeaconNodeId],
@@ -126,14 +115,12 @@ impl Node {
         ids.iter().map(|id| (*id, self.beacon_at(id.0.into()))).filter(|(_, beacon)| beacon.responds())
     }
 
-    /// The beacon nodes that respond, by their ranks.
     pub(super) fn ranked(&self) -> impl Iterator<Item = (BeaconNodeId, &Beacon)> {
         let Ranking { preferred, reserve, contradicted, .. } = &self.endpoints.ranking;
         self.responding(preferred)
             .chain(self.responding(reserve).filter(|(id, _)| !contradicted.contains(id)))
     }
 
-    /// Whether any of its beacon nodes responds.
     pub(super) fn has_beacon(&self) -> bool {
         self.ranked().next().is_some()
     }

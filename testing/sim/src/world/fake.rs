@@ -11,12 +11,10 @@ use sha2::{Digest, Sha256};
 pub struct Random(u64);
 
 impl Random {
-    /// The stream of a seed.
     pub fn new(seed: u64) -> Random {
         Random(seed)
     }
 
-    /// The next number.
     pub fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -53,17 +51,14 @@ pub fn hash(parts: &[&[u8]]) -> [u8; 32] {
     hasher.finalize().into()
 }
 
-/// The keys of the cluster's validators.
 pub fn keys(validators: u8) -> impl Iterator<Item = GroupKey> {
     (0..validators).map(key)
 }
 
-/// The key of one validator.
 pub fn key(validator: u8) -> GroupKey {
     GroupKey(PublicKeyBytes([validator; 48]))
 }
 
-/// A simulated partial signature of a root.
 pub fn sign(key: &GroupKey, share: ShareIndex, root: Root) -> SignatureBytes {
     let mut bytes = [0; 96];
     bytes[..32].copy_from_slice(&mixed(&[&key.0.0[..8], &[share.number()], &root.0]));
@@ -83,7 +78,6 @@ fn mixed(parts: &[&[u8]]) -> [u8; 32] {
     bytes
 }
 
-/// A simulated group signature of a root.
 pub fn group_sign(key: &GroupKey, root: Root) -> SignatureBytes {
     signature(&[&key.0.0, &[0], &root.0])
 }
@@ -94,7 +88,6 @@ fn signature(parts: &[&[u8]]) -> SignatureBytes {
     SignatureBytes(bytes)
 }
 
-/// Whether a partial or group signature is valid.
 pub fn verify(item: &Verify) -> bool {
     let right = match item.share {
         Some(share) => sign(&item.key, share, item.signing_root),

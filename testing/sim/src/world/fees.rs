@@ -14,12 +14,10 @@ const GRACE_EPOCHS: u64 = 2;
 pub(super) type FeeChange = (Address, Epoch);
 
 impl Node {
-    /// The fee recipient that the node knows as the latest.
     pub(super) fn latest_recipient(&self) -> Address {
         self.fee_changes.last().map_or(self.fee_recipient, |(address, _)| *address)
     }
 
-    /// Returns the configuration that the node's engine gets for each validator.
     pub(super) fn validator(&self) -> ValidatorConfig {
         let mut validator = ValidatorConfig::paying(self.fee_recipient);
         self.fee_changes.iter().for_each(|(address, epoch)| validator.change_to(*address, *epoch));

@@ -18,16 +18,13 @@ use super::{Event, World};
 /// Slots before a proposal from which on clients send its preferences.
 const PREFERENCES_AHEAD: u64 = 3;
 
-/// The builders from which proposers request a payload.
 const BUILDERS: [&str; 2] = ["one.example", "other.example"];
 
 impl Chain {
-    /// Whether a slot is of Gloas.
     pub fn is_gloas(&self, slot: Slot) -> bool {
         self.spec.fork_at(self.spec.epoch_of(slot)) >= Fork::Gloas
     }
 
-    /// The cluster's members of the slot's payload committee: its attesters.
     pub fn payload_members(&self, slot: Slot) -> Vec<PayloadMember> {
         if !self.is_gloas(slot) {
             return Vec::new();
@@ -160,7 +157,6 @@ fn builder_secret(builder: u8) -> bls::SecretKey {
 }
 
 impl World {
-    /// Notifies a running node that the cluster trusts builder number `builder` for up to `trusted_gwei`.
     pub fn trust_builder(&mut self, node: usize, builder: u8, trusted_gwei: u64) {
         let key = eth::PublicKeyBytes(builder_secret(builder).public_key().to_bytes());
         let url = "https://builder.example".to_owned();
@@ -186,7 +182,6 @@ impl World {
         }
     }
 
-    /// Returns the query for the payload of the block that the client signed.
     pub(super) fn payload_query(&self, node: usize, slot: Slot) -> Option<ClientQuery> {
         let block = self.nodes[node].memory.blocks.get(&slot).copied()?;
         Some(ClientQuery::Payload { slot, block })
@@ -246,7 +241,6 @@ impl World {
             Submission::ProposerPreferences(preferences),
         );
     }
-    /// The client signs what the proposer of a later slot shows to builders.
     pub(super) fn client_signs_builder_requests(&mut self, node: usize, slot: Slot) {
         let Some(proposer) = self.chain_of(node).proposer(slot) else { return };
         if !self.client_has_key(node, slot, proposer.validator) {

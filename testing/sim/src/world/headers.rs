@@ -21,7 +21,6 @@ fn choose<T>(
 }
 
 impl Chain {
-    /// What a node's beacon nodes report of a block that a value of the duty attests to or builds on.
     pub fn check_block(&self, duty: Duty, block: Root, beacons: &[&Beacon]) -> Input {
         let (mut check, mut source) = (BlockCheck::new(duty, block, &self.spec), None);
         loop {
@@ -36,7 +35,6 @@ impl Chain {
         }
     }
 
-    /// The header that a node gets from its beacon nodes in this slot.
     pub(super) fn header(
         &self,
         query: HeaderQuery,

@@ -15,24 +15,18 @@ use super::beacon::{Builds, aggregate, contribution, value};
 use super::chain::{Chain, FEE_RECIPIENT, ORPHANED, block_root, old_block};
 use super::fake::key;
 
-/// How a leader lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
     /// It proposes nothing.
     Silence,
     /// It proposes different heads to two halves of the peers.
     TwoHeads,
-    /// One validator on duty is left out.
     OmitsValidators,
-    /// A foreign validator is named.
     ForeignValidator,
-    /// Another committee is named.
     WrongCommittee,
-    /// The target has another root.
     WrongTarget,
     /// The vote surrounds earlier ones.
     Surrounding,
-    /// It is for the next slot.
     WrongSlot,
     /// No validator is named.
     Nothing,
@@ -44,7 +38,6 @@ pub enum Lie {
     WrongRandao,
     /// The vote is for an unknown block, or the proposed block builds on one.
     UnknownBlock,
-    /// A foreign validator proposes.
     WrongProposer,
     /// A validator aggregates that was not selected.
     NamesUnselected,
@@ -69,7 +62,6 @@ pub enum Lie {
 }
 
 impl Lie {
-    /// All of them.
     pub const ALL: [Lie; 24] = [
         Lie::Silence,
         Lie::TwoHeads,

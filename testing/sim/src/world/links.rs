@@ -10,12 +10,10 @@ use super::fake::Random;
 use super::network::Packet;
 
 impl World {
-    /// Whether the node's release speaks the fast protocol.
     pub(crate) fn speaks_fast(&self, node: usize) -> bool {
         self.nodes[node].rules.protocol == Protocol::Fast
     }
 
-    /// Whether all running nodes speak the fast protocol.
     pub(crate) fn is_fast(&self) -> bool {
         (0..self.nodes.len()).all(|node| self.nodes[node].engine.is_none() || self.speaks_fast(node))
     }
@@ -80,7 +78,6 @@ impl World {
         Some(packet)
     }
 
-    /// How many milliseconds a message takes from one node to the other.
     pub(super) fn delay_ms(&mut self, from: usize, to: usize) -> i64 {
         let (least, greatest) = self.settings.delay_ms;
         let far = self.settings.far_node.filter(|(node, _)| [from, to].contains(node));

@@ -10,7 +10,6 @@ use qbft::{Hash, Kind, Message, PeerIndex, Round};
 
 use super::{Event, World};
 
-/// The connections between nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Network {
     /// The link directions that are cut. Both ends detect this.
@@ -26,25 +25,17 @@ pub(super) struct Network {
 /// What the signature of a consensus message covers.
 type SignedFields = (Kind, Round, Option<Hash>, u64, Option<Hash>);
 
-/// A message between nodes.
 #[derive(Clone, Debug)]
 pub enum Packet {
-    /// A consensus message.
     Consensus(ConsensusMessage),
-    /// Partial signatures.
     Partials(PartialSet),
     /// An unsigned message of the fast protocol.
     Message(PeerMessage),
-    /// A query of the rollback check.
     WatermarkQuery {
-        /// The node that sent the request.
         requester: usize,
-        /// The number of the query.
         id: WatermarkQueryId,
-        /// The query.
         query: WatermarkQuery,
     },
-    /// A reply of the rollback check.
     WatermarkReply(WatermarkReply),
 }
 
@@ -77,7 +68,6 @@ impl World {
         }
     }
 
-    /// Repairs all connections.
     pub fn heal(&mut self) {
         let silent = std::mem::take(&mut self.network.silent);
         // Nodes detect the silence, and reconnect.
@@ -160,7 +150,6 @@ impl World {
         self.hand_over(from, *last, packet, sends_value);
     }
 
-    /// Sends a packet to one process.
     pub(super) fn deliver(&mut self, from: usize, to: usize, packet: Packet) {
         self.hand_over(from, to, packet, true);
     }
@@ -173,7 +162,6 @@ impl World {
         self.post((from, to), 0, packet, sends_value);
     }
 
-    /// Gives a packet to the network.
     pub(crate) fn post(
         &mut self,
         (from, to): (usize, usize),
@@ -253,7 +241,6 @@ impl World {
         }
     }
 
-    /// Whether each signature in the message was made by its signer or a liar.
     pub(crate) fn is_authentic(&self, liar: PeerIndex, message: &ConsensusMessage) -> bool {
         let mut entries = std::iter::once(&message.message).chain(&message.message.justification);
         entries.all(|entry| {

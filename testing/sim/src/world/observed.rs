@@ -14,7 +14,6 @@ use crate::checker::{Invariant, Verdict, ensure};
 use crate::routine_fault::RoutineFault;
 
 impl World {
-    /// Asserts that every duty of these slots was published.
     pub fn assert_nothing_missed(&self, slots: Range<u64>) {
         self.expect_to_hold(self.check_everything(slots));
     }
@@ -226,7 +225,6 @@ impl World {
         (1..).find(is_able).map(|round| round + half_received.count() as u64)
     }
 
-    /// The cluster's duties in these slots.
     pub fn expected(&self, slots: Range<u64>) -> Vec<(Duty, Assignment)> {
         let mut expected = Vec::new();
         for slot in slots.map(Slot) {
@@ -274,7 +272,6 @@ impl World {
         Ok(())
     }
 
-    /// The round in which a node decided the duty.
     pub fn decided_in(&self, node: usize, duty: Duty) -> Option<u64> {
         self.nodes[node].events.iter().find_map(|(_, event)| match event {
             EngineEvent::Decided { duty: decided, round, .. } if *decided == duty => Some(round.number()),
@@ -287,7 +284,6 @@ impl World {
         self.nodes[node].events.iter().find(|(_, event)| fits(event)).map(|(at, _)| *at)
     }
 
-    /// Whether the node sent partial signatures for the duty.
     pub fn has_signed(&self, node: usize, duty: Duty) -> bool {
         self.nodes[node].sent_partials.iter().any(|(_, set)| set.duty == duty)
     }
@@ -318,7 +314,6 @@ impl World {
         all
     }
 
-    /// The reasons for which a node refused values for the duty.
     pub fn refused(&self, node: usize, duty: Duty) -> Vec<Reason> {
         let reason = |(_, event): &(Time, EngineEvent)| match event {
             EngineEvent::ValueRefused { duty: refused, reason, .. } if *refused == duty => Some(*reason),
@@ -327,7 +322,6 @@ impl World {
         self.nodes[node].events.iter().filter_map(reason).collect()
     }
 
-    /// The faults that a node found in its peers.
     pub fn faults(&self, node: usize) -> Vec<(PeerIndex, duty::DutyFault)> {
         let fault = |(_, event): &(Time, EngineEvent)| match event {
             EngineEvent::Fault { peer, why, .. } => Some((*peer, *why)),

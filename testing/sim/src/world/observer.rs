@@ -5,10 +5,7 @@ use qbft::PeerIndex;
 
 /// Sees what happens at the nodes, and changes nothing. Times are those of the node's own clock.
 pub trait Observer {
-    /// The node has started with the key of the operator `me`.
     fn started(&mut self, node: usize, me: PeerIndex, now: Time);
-    /// The node's engine is about to get this input.
     fn before_step(&mut self, node: usize, engine: &Engine, input: &Input, now: Time);
-    /// Called after each engine step, with the outputs that the step produced.
     fn after_step(&mut self, node: usize, engine: &Engine, outputs: &[Output], now: Time);
 }

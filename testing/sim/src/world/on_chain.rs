@@ -20,7 +20,6 @@ const READ_MS: i64 = 10_500;
 /// How long a search or a verification keeps a beacon node busy.
 const BUSY_MS: i64 = 300;
 
-/// What the chain includes.
 #[derive(Debug, Default)]
 pub struct OnChain {
     /// By how many slots attestations are included late. `None` if they are not included at all.
@@ -41,7 +40,6 @@ impl OnChain {
         OnChain { inclusion_delay: Some(0), ..OnChain::default() }
     }
 
-    /// Whether the evidence is true.
     pub(crate) fn supports(&self, Evidence { slot, validator, kind }: Evidence) -> bool {
         let is_included = match kind {
             EvidenceKind::ForeignBlock => {
@@ -114,7 +112,6 @@ impl World {
         }
     }
 
-    /// Returns the attestations for slots from `since` on that the beacon node shows in these blocks.
     fn attestations_in(
         &self,
         beacon: &Beacon,

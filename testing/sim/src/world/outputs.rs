@@ -206,7 +206,6 @@ impl World {
         if is_report { self.watching(send) } else { send(self) }
     }
 
-    /// Sends the invalid values to the peers by turns.
     fn send_invalid(&mut self, node: usize, duty: Duty, draft: &Draft, invalid: Vec<Value>) {
         for (turn, peer) in self.peers_of(node).into_iter().enumerate() {
             let Some(value) = invalid.get(turn % invalid.len().max(1)) else { continue };

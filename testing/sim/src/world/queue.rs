@@ -7,7 +7,6 @@ use duty::Time;
 
 use super::Event;
 
-/// A queue of events.
 #[derive(Default)]
 pub(super) struct Queue {
     events: BinaryHeap<Planned>,

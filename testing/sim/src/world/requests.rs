@@ -155,7 +155,6 @@ fn responds_in_time(beacon: &Beacon) -> bool {
     beacon.responds() && beacon.delay_ms <= CHECKPOINTS_TIMEOUT_MS
 }
 
-/// How long a request that names the beacon node runs.
 fn waited_ms(beacon: &Beacon) -> i64 {
     if beacon.is_hung { CHECKPOINTS_TIMEOUT_MS } else { beacon.delay_ms.min(CHECKPOINTS_TIMEOUT_MS) }
 }

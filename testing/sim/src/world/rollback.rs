@@ -20,9 +20,7 @@ const LEARNED_AFTER: usize = 3;
 pub struct RollbackCheck {
     /// Whether it supports the protocol. Charon does not.
     pub is_supported: bool,
-    /// Whether its operator trusts the ledger.
     pub trusts_ledger: bool,
-    /// What its disk keeps of its peers' signatures.
     pub memory: PeerMemory,
 }
 
@@ -58,7 +56,6 @@ impl World {
         }
     }
 
-    /// Sends a watermark reply to the node that sent the query.
     pub(super) fn reply_watermarks(&mut self, node: usize, id: WatermarkQueryId, reply: WatermarkReply) {
         if let Some(requester) = self.requesters.remove(&id) {
             self.deliver(node, requester, Packet::WatermarkReply(reply));
@@ -131,12 +128,10 @@ impl World {
         }
     }
 
-    /// A copy of the node's disk.
     pub fn backup(&self, node: usize) -> MemoryStore {
         self.nodes[node].ledger.as_ref().expect("a node has a ledger").store().clone()
     }
 
-    /// Replaces the disk of a stopped node.
     pub fn restore(&mut self, node: usize, store: MemoryStore) {
         let ledger = Ledger::open(store).expect("a copy can be read");
         self.nodes[node].ledger = Some(ledger);
@@ -152,7 +147,6 @@ impl World {
         self.trace_disk(node, "restore");
     }
 
-    /// An empty disk.
     pub fn empty_disk(&self) -> MemoryStore {
         super::disk::empty(&self.spec, self.settings.validators).into_store()
     }
@@ -166,7 +160,6 @@ impl World {
         self.nodes.len() - 1
     }
 
-    /// The watermarks of all signatures that the operator's nodes have sent.
     pub fn sent_watermarks(&self, peer: usize) -> Watermarks {
         let nodes = self.nodes.iter().filter(|other| other.peer == peer);
         let mut highest = Watermarks::new();
@@ -179,7 +172,6 @@ impl World {
         highest
     }
 
-    /// The slots of the votes and blocks that the node sent, from one of its packets on.
     pub fn signed_since(&self, node: usize, packets: usize) -> Vec<Slot> {
         let sets = self.nodes[node].sent_partials[packets..].iter();
         let slashable = sets.filter(|(_, set)| set.duty.kind.is_slashable());
@@ -196,7 +188,6 @@ fn covers(held: Watermark, seen: Watermark) -> bool {
     held.vote.map(|vote| vote.target) >= seen.vote.map(|vote| vote.target) && held.block >= seen.block
 }
 
-/// The watermarks of the signatures in a set.
 pub fn watermarks(set: &PartialSet) -> Watermarks {
     let watermark = |(key, partial): (&GroupKey, &duty::Partial)| {
         crate::checker::slashable(&partial.signed).map(|what| (*key, Watermark::of(what)))

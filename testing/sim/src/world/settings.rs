@@ -5,18 +5,15 @@ use duty::{ConsensusRules, Protocol};
 
 use super::doppelganger::SplitKeys;
 
-/// The settings of a world.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Determines every random choice.
     pub seed: u64,
-    /// Number of operators.
     pub nodes: usize,
     /// Partial signatures that make a group signature. None for the quorum.
     pub threshold: Option<usize>,
     /// The beacon nodes of each operator. Those that are not listed have one.
     pub beacon_nodes: Vec<BeaconSetup>,
-    /// The rules of consensus with which the nodes begin.
     pub rules: ConsensusRules,
     /// The nodes that begin as old ones instead, and speak only Charon's protocol.
     pub old_nodes: Vec<usize>,
@@ -29,9 +26,7 @@ pub struct Settings {
     /// Makes the world comparable with one under other rules: each link has a fixed delay, and heads and requests of clients come at the
     /// same times. The number selects the stream of the remaining random choices.
     pub paired: Option<u64>,
-    /// Number of validators.
     pub validators: u8,
-    /// Slots of an epoch.
     pub slots_per_epoch: u64,
     /// One of them proposes every so many slots; 0 for never.
     pub propose_every: u64,
@@ -39,17 +34,13 @@ pub struct Settings {
     pub committee_length: u64,
     /// The number of the cluster's validators in the sync committee. Every third one has two committee positions.
     pub sync_members: u8,
-    /// Epochs of a sync committee period.
     pub sync_period: u64,
-    /// Whether the cluster accepts builders' blocks.
     pub takes_builders: bool,
-    /// The least that a bid has to pay, in Gwei.
     pub min_bid_gwei: u64,
     /// Whether clients request one complete selection proof at a time.
     pub one_selection_per_request: bool,
     /// Whether selection proofs wait for all nodes, as with the built-in validator client.
     pub gathers_proofs: bool,
-    /// Whether clients also query which of their validators aggregate.
     pub queries_aggregators: bool,
     /// Least and greatest delay of a message.
     pub delay_ms: (i64, i64),
@@ -77,10 +68,8 @@ pub struct Settings {
     pub split_keys: Option<SplitKeys>,
 }
 
-/// How an operator has set up its beacon nodes.
 #[derive(Clone, Debug)]
 pub struct BeaconSetup {
-    /// Their roles, and what the node demands of them.
     pub rules: BeaconRules,
     /// The clients of the first ones. The others name none.
     pub clients: Vec<Clients>,
@@ -102,12 +91,10 @@ impl Settings {
         self.threshold.unwrap_or(qbft::quorum(self.nodes))
     }
 
-    /// The beacon nodes with which an operator begins.
     pub(super) fn beacon_nodes_of(&self, peer: usize) -> BeaconSetup {
         self.beacon_nodes.get(peer).cloned().unwrap_or_else(|| BeaconSetup::of(&[Role::Main]))
     }
 
-    /// The rules with which an operator's node begins.
     pub(super) fn rules_of(&self, peer: usize) -> ConsensusRules {
         let protocol = if self.old_nodes.contains(&peer) { Protocol::Charon } else { self.rules.protocol };
         ConsensusRules { protocol, needs_full_blocks: self.full_block_nodes.contains(&peer), ..self.rules }

@@ -5,32 +5,26 @@ use duty::{BeaconNodeId, ConsensusMessage, Duty, DutyKind, Head, Input};
 use eth::Slot;
 use qbft::PeerIndex;
 
-/// The attester duty of a slot.
 pub fn attesting(slot: u64) -> Duty {
     Duty::new(Slot(slot), DutyKind::Attester)
 }
 
-/// The proposer duty of a slot.
 pub fn proposing(slot: u64) -> Duty {
     Duty::new(Slot(slot), DutyKind::Proposer)
 }
 
-/// A duty of a slot.
 pub fn of_kind(slot: u64, kind: DutyKind) -> Duty {
     Duty::new(Slot(slot), kind)
 }
 
-/// The node that leads a round of the duty.
 pub fn leader(duty: Duty, round: u64, nodes: usize) -> usize {
     usize::try_from((duty.leader_offset() + round) % nodes as u64).expect("a few nodes")
 }
 
-/// The peer index of a node.
 pub fn index(node: usize) -> PeerIndex {
     PeerIndex(u8::try_from(node).expect("a few nodes"))
 }
 
-/// The input of a consensus message that its signer has delivered.
 pub fn from_signer(message: ConsensusMessage) -> Input {
     Input::Consensus { from: message.message.source, message }
 }

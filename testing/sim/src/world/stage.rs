@@ -5,10 +5,8 @@ use qbft::Kind;
 
 use super::World;
 
-/// The stage of a node's attestations of the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// The node is down.
     Down,
     /// No duty has begun.
     Idle,
@@ -31,7 +29,6 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// Every stage.
     pub const ALL: [Stage; 10] = [
         Stage::Down,
         Stage::Idle,

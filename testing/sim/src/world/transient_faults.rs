@@ -18,7 +18,6 @@ impl World {
             .take_if(|(request, _)| BeaconRequest::of(output) == Some(*request))
     }
 
-    /// Executes a beacon node request that hits a transient fault.
     pub(super) fn carry_out_with_fault(
         &mut self,
         node: usize,

@@ -20,7 +20,6 @@ pub(super) struct Uplinks {
     codec: Codec,
     /// Signs for all nodes, since every signature has the same size.
     key: NodeKey,
-    /// The real encodings of values, by their simulated hashes.
     values: BTreeMap<Hash, Value>,
     /// By node: until when its uplink is busy, and how many bytes it has sent.
     nodes: BTreeMap<usize, (Time, u64)>,

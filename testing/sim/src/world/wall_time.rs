@@ -39,7 +39,6 @@ impl World {
         self.step(node, Input::WallTime { ahead_ns });
     }
 
-    /// The node measures the wall time of a peer.
     pub(super) fn measure_clock(&mut self, node: usize, peer: usize) {
         let [own, theirs] = [node, peer].map(|node| &self.nodes[node]);
         let ahead_ns = theirs.clock.local(self.now).0 + theirs.wall_ahead_ns - own.clock.local(self.now).0;
@@ -47,7 +46,6 @@ impl World {
         self.input_in(node, 240, Input::PeerClock { peer: self.peer(peer), sample });
     }
 
-    /// The node measures the clocks of the peers that it reaches.
     pub(super) fn measure_clocks(&mut self, node: usize) {
         self.reachable_from(node).into_iter().for_each(|peer| self.measure_clock(node, peer));
     }
@@ -71,7 +69,6 @@ impl World {
         it.clock_jumped_at = Some(self.now);
     }
 
-    /// Schedules a restart that the node has requested.
     pub(super) fn restart_soon(&mut self, node: usize) {
         let restarts = self.nodes[node].restarts;
         self.schedule(self.now.plus_ms(RESTART_MS), Event::Restart { node, restarts });

@@ -128,7 +128,6 @@ impl Placement {
         risk.map_or(Harm::Nothing, |risk| risk.harm)
     }
 
-    /// Runs the placement, checks all that is promised of it, and returns what has happened.
     fn check(&self) -> Harm {
         let (world, nodes) = (self.run(), self.operators.len());
         let liars = self.liars.map_or(0, |(count, _)| count);

@@ -9,7 +9,6 @@ use sim::world::{Settings, World};
 
 use crate::worlds::planned;
 
-/// A world with that liar from the second slot on.
 fn world_with(liar: Liar, settings: Settings) -> World {
     let mut world = World::new(settings);
     world.run_until_slot(1);

@@ -20,7 +20,6 @@ fn what_completes_under_the_old_rules_completes_under_the_new() {
     }
 }
 
-/// The differences in a cluster of four with one fault from the start.
 fn differences(fault: Fault) -> Vec<Difference> {
     let mut plan = paired::plan(0);
     let settings = Settings { propose_every: 1, gloas_from: Some(1), ..Settings::default() };

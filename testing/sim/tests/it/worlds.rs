@@ -4,7 +4,6 @@ use sim::plan::{Plan, QUIET_SLOTS};
 use sim::routine_fault::RoutineFault;
 use sim::run::run;
 
-/// The plan of a seed for a cluster of four.
 pub(crate) fn planned(seed: u64, slots: u64) -> Plan {
     let of_four = |seed: &u64| Plan::new(*seed, slots).settings.nodes == 4;
     let seed = (seed..).find(of_four).expect("most clusters are of four");

@@ -4,20 +4,16 @@ use sim::checker::Invariant;
 
 use crate::{clients, leaders, ledgers, lives, partials, payloads, rounds, votes};
 
-/// A bug with the test that finds it.
 pub(crate) struct Case {
     /// Its crate and name, as its patch is called in `testing/sim/known-bugs`.
     pub(crate) bug: &'static str,
-    /// The name of the test, as it is called in this file's directory.
     pub(crate) test: &'static str,
     pub(crate) run: Box<dyn Fn() + Sync>,
     pub(crate) finding: Finding,
 }
 
-/// How the test fails with the bug.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Finding {
-    /// An invariant of the simulator breaks.
     Broken(Invariant),
     /// The test's own assertion fails, with this message.
     Panics(&'static str),
@@ -25,7 +21,6 @@ pub(crate) enum Finding {
 
 use Finding::{Broken, Panics};
 
-/// Every bug.
 pub(crate) fn cases() -> Vec<Case> {
     [of_qbft(), of_slashing(), of_duty(), of_lives()].into_iter().flatten().collect()
 }
@@ -297,7 +292,6 @@ fn of_lives() -> Vec<Case> {
     ]
 }
 
-/// A test with its name.
 fn test<F: Fn() + Sync + 'static>(run: F) -> (&'static str, Box<dyn Fn() + Sync>) {
     let path = std::any::type_name::<F>();
     (path.split_once("::").map_or(path, |(_, name)| name), Box::new(run))

@@ -69,12 +69,10 @@ pub(crate) fn message(kind: Kind, source: u8, of_round: u64, value: Hash) -> Mes
     }
 }
 
-/// A ROUND_CHANGE of a peer that has prepared nothing.
 pub(crate) fn round_change(source: u8, of_round: u64) -> Message {
     Message { value: None, ..message(Kind::RoundChange, source, of_round, A) }
 }
 
-/// The rounds and values of broadcasts of one kind.
 pub(crate) fn said(out: &[Output], kind: Kind) -> Vec<(u64, Option<Hash>)> {
     let drafts = out.iter().filter_map(|output| match output {
         Output::Broadcast(draft) if draft.kind == kind => Some((draft.round.number(), draft.value)),
@@ -83,7 +81,6 @@ pub(crate) fn said(out: &[Output], kind: Kind) -> Vec<(u64, Option<Hash>)> {
     drafts.collect()
 }
 
-/// Returns the hashes of the values for which the outputs request a check.
 pub(crate) fn checks(out: &[Output]) -> Vec<Hash> {
     let checks = out.iter().filter_map(|output| match output {
         Output::Check { value, .. } => Some(*value),

@@ -17,7 +17,6 @@ fn ledger() -> Ledger<MemoryStore> {
     ledger
 }
 
-/// Whether the ledger permits that vote.
 fn permits(ledger: &mut Ledger<MemoryStore>, source: u64, target: u64, root: u8) -> bool {
     let what = Signable::Attestation { source: Epoch(source), target: Epoch(target) };
     let item = Item { key: key(1), what, signing_root: Root([root; 32]) };

@@ -11,7 +11,6 @@ use sim::world::network::Packet;
 use crate::duty;
 use crate::instance::{message, round, round_change};
 
-/// Replaces the messages of an honest node with those of a function.
 #[derive(Debug)]
 pub(crate) struct Says(pub(crate) fn(&Context<'_>, usize, Packet) -> Vec<Delivery>);
 
@@ -30,7 +29,6 @@ pub(crate) fn two_proposals(_: &Context<'_>, to: usize, packet: Packet) -> Vec<D
     [now(to, packet)].into_iter().chain(second).collect()
 }
 
-/// Proposes the hash that means "no value".
 pub(crate) fn no_value(_: &Context<'_>, to: usize, mut packet: Packet) -> Vec<Delivery> {
     if of_kind(&packet, Kind::PrePrepare).is_some()
         && let Packet::Consensus(message) = &mut packet
@@ -97,7 +95,6 @@ pub(crate) fn one_bad_partial(_: &Context<'_>, to: usize, mut packet: Packet) ->
     vec![now(to, packet)]
 }
 
-/// Sends invalid partial signatures.
 pub(crate) fn wrong_partials(_: &Context<'_>, to: usize, mut packet: Packet) -> Vec<Delivery> {
     if let Packet::Partials(set) = &mut packet
         && set.duty == duty()
@@ -194,7 +191,6 @@ fn now(to: usize, packet: Packet) -> Delivery {
     Delivery { to, after_ms: 0, packet }
 }
 
-/// The same message with another kind and value.
 fn about(like: &ConsensusMessage, kind: Kind, value: Value) -> Packet {
     let mut other = like.clone();
     other.message.kind = kind;

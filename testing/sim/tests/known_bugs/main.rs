@@ -20,10 +20,8 @@ mod votes;
 use duty::Duty;
 use sim::world::{Settings, World};
 
-/// The slot of the duty under test.
 const SLOT: u64 = 9;
 
-/// The duty under test.
 const fn duty() -> Duty {
     Duty::new(eth::Slot(SLOT), duty::DutyKind::Attester)
 }

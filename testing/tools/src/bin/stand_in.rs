@@ -20,7 +20,6 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use url::Url;
 
-/// The timeout for the beacon node's response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Error = Box<dyn std::error::Error>;

@@ -14,7 +14,6 @@ pub struct DefinitionOptions {
     pub version: FormatVersion,
     /// The key generation algorithm: `default`, `frost` or `pedersen`.
     pub dkg_algorithm: String,
-    /// The number of validators to create.
     pub validators: usize,
     /// The operators' ENRs, in operator order.
     pub enrs: Vec<Enr>,

@@ -10,7 +10,6 @@ use super::Randomness;
 use crate::definition::MAX_VALIDATORS;
 use crate::{Error, Network, ValidatorAddresses};
 
-/// The default gas limit of builder registrations.
 pub const DEFAULT_GAS_LIMIT: u64 = 60_000_000;
 /// The smallest cluster that keeps signing while one node is offline. Tolerating a malicious node takes four nodes.
 const MIN_NODES: u8 = 3;
@@ -28,11 +27,9 @@ pub struct Options {
     pub fee_recipients: Vec<Address>,
     /// The withdrawal addresses: either one address for all validators, or one address per validator.
     pub withdrawals: Vec<Address>,
-    /// The Ethereum network that the cluster validates on.
     pub network: Network,
     /// The deposits to sign for each new validator, in Gwei. Empty means the defaults, which include 32 ETH.
     pub deposit_amounts: Vec<u64>,
-    /// The gas limit of builder registrations.
     pub gas_limit: u64,
     /// Whether validators compound their rewards (0x02 withdrawal credentials).
     pub compounding: bool,
@@ -44,12 +41,9 @@ pub struct Options {
     pub endpoints: Vec<Endpoint>,
 }
 
-/// The address at which a node accepts connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// The IP address.
     pub ip: Ipv4Addr,
-    /// The TCP port.
     pub tcp: u16,
 }
 

@@ -8,9 +8,7 @@ use crate::FormatVersion::{V1_0, V1_1, V1_2, V1_4, V1_8, V1_9, V1_10, V1_11};
 use crate::hash::HashWalker;
 use crate::{AddressText, Error, FormatVersion, StoredHash, k1};
 
-/// The maximum number of operators in a definition.
 pub(crate) const MAX_OPERATORS: usize = 256;
-/// The maximum number of validators in a definition.
 pub(crate) const MAX_VALIDATORS: usize = 65_536;
 /// The maximum number of deposits per validator.
 pub(crate) const MAX_DEPOSITS: usize = 256;

@@ -11,17 +11,14 @@ const REMOVALS: &str = "#removals=";
 const IMPORTS: &str = "#imports=";
 
 impl Definition {
-    /// Returns how many changes have removed validators from this cluster.
     pub fn removals(&self) -> u32 {
         split_count(split_count(&self.uuid, IMPORTS).0, REMOVALS).1
     }
 
-    /// Returns how many changes have imported existing validators into this cluster.
     pub fn imports(&self) -> u32 {
         split_count(&self.uuid, IMPORTS).1
     }
 
-    /// Returns the UUID with which the cluster was created.
     pub fn original_uuid(&self) -> &str {
         split_count(split_count(&self.uuid, IMPORTS).0, REMOVALS).0
     }

@@ -8,7 +8,6 @@ use super::{Lock, Validator, ValidatorKeys};
 use crate::Workers;
 use crate::workers::map_chunks;
 
-/// The number of validators whose keys are decoded in one batch.
 const KEYS_PER_BATCH: usize = 512;
 
 /// The number of builder registrations whose signatures are verified in one batch.

@@ -221,7 +221,6 @@ impl Lock {
         matches!((key, signature), (Ok(key), Ok(signature)) if signature.verify(root.as_bytes(), &key))
     }
 
-    /// The signing root of a registration.
     pub(super) fn registration_root(&self, message: &ValidatorRegistration) -> Root {
         signing_root(message.root(), registration_domain(self.definition.fork_version))
     }

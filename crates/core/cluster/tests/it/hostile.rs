@@ -17,7 +17,6 @@ fn handle(json: &[u8]) {
     }
 }
 
-/// Pointers to every value in the document, containers included.
 fn pointers(value: &Value, at: &str, found: &mut Vec<String>) {
     found.push(at.to_owned());
     match value {

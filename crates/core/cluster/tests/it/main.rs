@@ -13,7 +13,6 @@ mod vectors;
 mod versions;
 mod wallets;
 
-/// Cluster material that is the same in every run.
 mod sample {
     use cluster::create::Options;
     use cluster::{Network, NewCluster, Secrets, create};

@@ -21,7 +21,6 @@ fn validate(document: &Value) -> Result<(), Error> {
     Lock::parse(&serde_json::to_vec(document).expect("JSON")).and_then(|lock| verdict(&lock))
 }
 
-/// The result of the batched checks.
 fn together(lock: &Lock) -> Result<(), Error> {
     lock.verify_batched(&Check::ALL, &BatchContext { workers: &Sequential, seed: [7; 32] }).map(|_| ())
 }
@@ -324,7 +323,6 @@ fn another_version_of_the_same_content_is_refused() {
     }
 }
 
-/// Recomputes the hashes of changed content.
 fn rehashed(mut lock: Lock) -> Lock {
     lock.definition = lock.definition.with_hashes().expect("it hashes");
     lock.with_hash().expect("it hashes")

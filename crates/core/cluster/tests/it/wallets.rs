@@ -15,7 +15,6 @@ fn network() -> Network {
     Network::from_name("hoodi").expect("hoodi is known")
 }
 
-/// A definition signed by the creator and by all operators.
 fn signed(version: FormatVersion) -> Definition {
     let mut definition = Definition { version, ..sample::cluster(4, 1).lock.definition };
     if version < FormatVersion::V1_5 {
@@ -193,7 +192,6 @@ mod wallet_software {
         keccak(&encoded)
     }
 
-    /// The type with those it is made of, as it is hashed.
     fn described(document: &Value, name: &str) -> String {
         let own = |name: &str| {
             let members =

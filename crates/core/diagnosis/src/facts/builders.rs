@@ -4,18 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::PeerIndex;
 
-/// This node's builder configuration, and how it differs from its peers'.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuilderStatus {
     /// True if this node accepts builder blocks, but has no builders to request bids from. Neither the builder list shared by the cluster
     /// nor this node's own settings name any.
     pub are_unlisted: bool,
-    /// The peers that use or trust different builders than this node.
     pub differing: BTreeSet<PeerIndex>,
     /// The nodes that keep the cluster from signing builder blocks, because they have `builder-api` off. Empty if enough nodes have it on
     /// to sign without them.
     pub blocking: BTreeSet<PeerIndex>,
-    /// The names of the builders from which this node requests bids.
     pub configured: Vec<String>,
     /// Whether this node's operator has set `builder-api`, to either value.
     pub has_own_setting: bool,

@@ -7,7 +7,6 @@ use crate::attempts::Miss;
 /// The on-chain result of a block proposal by one of the cluster's validators, taken from the node's reward history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BookedBlock {
-    /// The slot in which the validator was due to propose.
     pub slot: Slot,
     /// Why the block was missed, or `None` if it is on the chain.
     pub miss: Option<Miss>,
@@ -19,9 +18,7 @@ pub struct BookedBlock {
 /// compared. A broken promise is reported only while that builder is still trusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
-    /// The slot of the underpaid block.
     pub slot: Slot,
-    /// The builder's name.
     pub builder: String,
     /// The command line that the operator can run so that the cluster stops counting this builder's promised payments when it compares
     /// bids.

@@ -67,7 +67,6 @@ impl Facts {
         self.active == 0 && self.stages.are_known() && !self.is_in_sync_committee
     }
 
-    /// Whether validators have exited, and none is left that has duties.
     pub(crate) fn have_duties_ended(&self) -> bool {
         self.has_no_duties() && self.stages.has([Stage::Exited, Stage::Withdrawn])
     }

@@ -7,7 +7,6 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 /// The cluster peer or P2P relay that forwards this node's traffic to a peer that it cannot reach directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// Traffic is forwarded by the peer with this index in the cluster.
     Peer(usize),
     /// Traffic is forwarded by the P2P relay with this name.
     Relay(String),

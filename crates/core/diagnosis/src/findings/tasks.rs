@@ -83,7 +83,6 @@ fn approval(change: &Change, facts: &Facts) -> Finding {
     finding.because(&format!("{} has suggested a change: {}", change.author, change.title))
 }
 
-/// Why a backup is due, and how to make it.
 pub fn backup_advice(need: BackupNeed) -> Advice {
     let keep_older = "run `phalanx backup`, and keep your older backups too";
     match need {

@@ -10,11 +10,9 @@ use serde::{Deserialize, Serialize};
 pub enum Component {
     /// Any of the node's beacon nodes, including its backup ones.
     BeaconNode = 0,
-    /// An external validator client.
     ValidatorClient = 1,
     /// An external signing service, such as Web3Signer, that holds key shares for this node.
     RemoteSigner = 2,
-    /// A builder or relay from which the node requests bids.
     Builder = 3,
     /// The execution client that the node queries to check that builders really paid what their bids promised.
     ExecutionClient = 4,
@@ -132,9 +130,7 @@ pub enum TestResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExecutionProblem {
-    /// The execution client rejects balance queries.
     Refuses,
-    /// The execution client is not on the named network.
     NotOn(String),
     /// The execution client gave no usable response to a test query for a balance or its chain ID. So it is unknown whether the node can
     /// use it to check that builders paid what their bids promised.

@@ -11,7 +11,6 @@ use super::{EPOCHS, History};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Planned {
     pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,
-    /// The slot of each attestation.
     pub(crate) attesting: Vec<Slot>,
     pub(crate) payload_votes: BTreeSet<Slot>,
     pub(crate) sync_members: usize,

@@ -32,7 +32,6 @@ impl Observations {
         });
     }
 
-    /// Records that the cluster has signed this block.
     pub fn note_signed_block(&mut self, duty: Duty, block: &Proposal, now: Time, spec: &Spec) {
         let needs_relay = block.blinded() && block.fork() < Fork::Gloas;
         self.history.step(duty, now, spec, |steps, _| steps.needs_relay = needs_relay);

@@ -52,7 +52,6 @@ impl Observations {
         }
     }
 
-    /// Records the partial signatures that this node sends.
     pub fn note_own_partials(&mut self, set: &PartialSet, spec: &Spec) {
         // A restarted node also resends stored signatures, which say nothing about its signers.
         self.has_signed = self.has_submitted;
@@ -62,7 +61,6 @@ impl Observations {
         }
     }
 
-    /// Records an event that the engine emitted.
     pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         self.history.note_event(event, me, now, spec);
         let epoch_ns = spec.slot_duration_ns().saturating_mul(spec.slots_per_epoch as i64);

@@ -20,7 +20,6 @@ pub enum GloasTest {
     BeaconNode(usize),
     /// Tests whether the public keys that the cluster has configured for its builders belong to builders registered on chain.
     BuilderKeys,
-    /// Tests whether each configured builder responds to a status request.
     BuildersRespond,
     /// Tests whether the builders that the cluster is configured to use actually get their bids into its blocks, at least occasionally.
     BuilderWins,

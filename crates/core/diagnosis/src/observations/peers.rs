@@ -43,7 +43,6 @@ pub(crate) struct Shutdown {
     pub(crate) started_s: u64,
 }
 
-/// What a peer has reported about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerReport {
     /// The hash of the peer's cluster lock, or zero if the value that the peer sent was not 32 bytes long.
@@ -112,7 +111,6 @@ impl PeerReports {
         self.0.insert(peer, (report, details));
     }
 
-    /// Records that the peer has announced a clean shutdown.
     pub fn note_shutdown(&mut self, peer: PeerIndex, now: Time) {
         if let Some((report, details)) = self.0.get_mut(&peer) {
             details.shutdown = Some(Shutdown { announced_at: now, started_s: report.started_s });
@@ -139,12 +137,10 @@ impl PeerReports {
         self.0.get(&peer).map(|(_, names)| names.nickname.clone()).unwrap_or_default()
     }
 
-    /// The program that the peer says it runs, with its version.
     pub(crate) fn program(&self, peer: PeerIndex) -> Option<&Program> {
         self.0.get(&peer).map(|(_, names)| &names.program)
     }
 
-    /// Whether the peer says that it runs Charon.
     pub(crate) fn runs_charon(&self, peer: PeerIndex) -> bool {
         self.program(peer).is_some_and(|program| program.name == "Charon")
     }

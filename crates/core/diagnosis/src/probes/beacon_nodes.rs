@@ -19,7 +19,6 @@ const SYNCING_SLOTS: u64 = 32;
 
 const SLOW_RESPONSE: Duration = Duration::from_millis(250);
 
-/// The probe results for this node's beacon nodes.
 #[derive(Default)]
 pub struct BeaconNodes {
     /// The error from loading the chain configuration that the node has saved in its data directory. If this is set, no beacon node is
@@ -29,13 +28,11 @@ pub struct BeaconNodes {
     pub spec: Option<Spec>,
     /// Each beacon node, in the configured order.
     pub endpoints: Vec<Endpoint>,
-    /// The beacon nodes' heads and checkpoints.
     pub views: ChainViews,
     /// The Gloas requirements that the beacon nodes are not known to meet.
     pub gloas_gaps: Vec<Gap>,
 }
 
-/// The probe result for one beacon node.
 pub struct Endpoint {
     /// The beacon node's URL, with secrets removed.
     pub name: String,
@@ -45,7 +42,6 @@ pub struct Endpoint {
 
 /// One beacon node's responses to the test requests of `phalanx check`.
 pub struct Responses {
-    /// The chain configuration that the beacon node reports.
     pub spec: Spec,
     /// The beacon node's self-reported health, or why the request failed.
     pub health: Result<Health, String>,
@@ -58,15 +54,11 @@ pub struct Responses {
 /// A beacon node's self-reported version and sync status, and its measured latency.
 #[derive(Default)]
 pub struct Health {
-    /// The beacon node's client name and version.
     pub version: Option<String>,
     /// The beacon node's execution client, if known.
     pub execution_client: Option<String>,
-    /// The beacon node's response time.
     pub latency: Duration,
-    /// The beacon node's peer count.
     pub peers: Option<u64>,
-    /// Whether the beacon node reports that it is syncing.
     pub is_syncing: bool,
     /// How many slots the beacon node reports being behind.
     pub sync_distance: u64,
@@ -94,7 +86,6 @@ impl BeaconNodes {
         findings
     }
 
-    /// Returns the names of the beacon nodes that failed their health probe.
     pub(super) fn failing(&self) -> Vec<&str> {
         let is_failing = |endpoint: &&Endpoint| match &endpoint.responses {
             Ok(Responses { health: Ok(health), .. }) => matches!(health.fault(), Some((Level::Wrong, ..))),

@@ -13,7 +13,6 @@ use crate::status::{Finding, Level};
 /// A builder with this latency or more is too slow, because beacon nodes wait about a second for a bid.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// The builder settings of a node, and the results of probing its builders.
 #[derive(Default)]
 pub struct Builders {
     /// Whether the node accepts blocks from builders (`--builder-api`).
@@ -26,13 +25,11 @@ pub struct Builders {
     /// The names of the `--builder-urls` entries that the node ignores, because they duplicate a later entry or exceed the limit of
     /// `BUILDERS_MAX` builders.
     pub unused: Vec<String>,
-    /// The builders that the node requests bids from.
     pub probed: Vec<ProbedBuilder>,
     /// True if it is too early to verify the builders' keys on chain. The chain has no builders until shortly after the Gloas fork.
     pub is_before_keys: bool,
 }
 
-/// The result of a status request to one builder.
 pub struct ProbedBuilder {
     /// The builder's configuration, such as its URL and public keys.
     pub builder: Builder,
@@ -43,7 +40,6 @@ pub struct ProbedBuilder {
     /// The name is normally the builder's own host name. So the two differ if the URL points to a sidecar such as MEV-Boost, which forwards
     /// requests to the builder.
     pub is_named_by_host: bool,
-    /// The builder's response time, or why the request failed.
     pub response: Result<Duration, String>,
     /// Set if a public key in `builder.keys` does not belong to an active builder on chain, or if the keys could not be checked. From Gloas
     /// on, these keys identify the builder's bids.

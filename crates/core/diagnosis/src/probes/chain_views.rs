@@ -17,7 +17,6 @@ const FAR_BEHIND_SLOTS: u64 = 5;
 /// error. The epoch's first block may just be late, and a beacon node that lacks that block reports a different attestation target.
 const UNSETTLED_SLOTS: u64 = 2;
 
-/// An attestation's source and target checkpoints.
 type Checkpoints = (Checkpoint, Checkpoint);
 
 /// The head slots and checkpoints that the beacon nodes reported, all requested at the same time so that they can be compared.
@@ -25,15 +24,12 @@ type Checkpoints = (Checkpoint, Checkpoint);
 pub struct ChainViews {
     /// The wall-clock slot at the time of the requests.
     pub slot: Slot,
-    /// The view of each beacon node that responded.
     pub views: Vec<View>,
 }
 
-/// One beacon node's view of the chain.
 pub struct View {
     /// The beacon node's URL, with secrets removed.
     pub name: String,
-    /// The slot of the beacon node's head block.
     pub head: Slot,
     /// The source and target in the beacon node's attestation data. Not requested if there is only one beacon node.
     pub checkpoints: Option<Checkpoints>,

@@ -14,11 +14,9 @@ use crate::status::{Finding, Level};
 const SLOW_WRITE: Duration = Duration::from_millis(30);
 const TOO_SLOW_WRITE: Duration = Duration::from_millis(200);
 
-/// The probe results for the host machine.
 pub struct Machine {
     /// Whether the system clock is synchronised. `None` if the system does not report it.
     pub is_clock_synchronised: Option<bool>,
-    /// The disk that holds the slashing ledger.
     pub disk: Disk,
     /// The proxy set in the environment, if any.
     pub proxy: Option<Proxy>,
@@ -26,9 +24,7 @@ pub struct Machine {
 
 /// The probe results for a disk. Errors hold the operating system's message.
 pub struct Disk {
-    /// The directory that was probed.
     pub directory: String,
-    /// The free space on the disk, in bytes.
     pub free_bytes: Result<u64, String>,
     /// How long durable writes to the disk take.
     pub writes: Result<WriteTimes, String>,
@@ -36,15 +32,11 @@ pub struct Disk {
 
 /// The measured durations of several durable writes.
 pub struct WriteTimes {
-    /// The median write duration.
     pub median: Duration,
-    /// The longest write duration.
     pub slowest: Duration,
 }
 
-/// A proxy for outgoing requests.
 pub struct Proxy {
-    /// Whether the node uses the proxy.
     pub is_used: bool,
     /// A description of the proxy that the environment sets for outgoing requests, with secrets removed.
     pub text: String,

@@ -17,11 +17,9 @@ use crate::status::{Finding, Level, Topic};
 pub struct Member {
     /// This node's index in the cluster.
     pub me: PeerIndex,
-    /// The number of operators in the cluster lock.
     pub operators: usize,
     /// The number of operators needed for a signature.
     pub threshold: usize,
-    /// The number of validators in the cluster lock.
     pub validators: usize,
     /// The results of the checks that ask the beacon nodes about the cluster's validators. For example, one check finds out whether any
     /// validators are active although this node is not running.
@@ -32,7 +30,6 @@ pub struct Member {
     pub blockers: Vec<String>,
     /// The files and directories with secrets that other users can read.
     pub exposed_secrets: Vec<String>,
-    /// The state of the node's slashing ledger.
     pub ledger: Ledger,
     /// Whether the node would run sandboxed with its current settings.
     pub confinement: Confinement,
@@ -41,7 +38,6 @@ pub struct Member {
     /// Why the node's execution client does not count as ready for the Gloas fork: it failed a requirement, or could not be tested. `None`
     /// if no problem was found.
     pub execution_gap: Option<Gap>,
-    /// The reachability of each peer.
     pub peers: Peers,
     /// The upload bandwidth in Mbit/s, if the operator specified it.
     pub uplink_mbit: Option<u32>,
@@ -69,7 +65,6 @@ pub enum Confinement {
     },
     /// The network code is not sandboxed.
     Open {
-        /// Why the sandbox is off.
         why: String,
         /// True if the sandbox is off on purpose. Either the operator disabled it, or the node has turned it off until a key ceremony or a
         /// recovery of its key shares has finished.

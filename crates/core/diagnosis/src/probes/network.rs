@@ -13,7 +13,6 @@ const OPEN_PORT: &str = "open the port in your firewall and router, or set a P2P
 
 /// The probe result for the node's P2P port.
 pub struct Port {
-    /// The addresses to listen on.
     pub addresses: Vec<SocketAddr>,
     /// Why the addresses cannot be bound. Not tested while the node is running.
     pub blocker: Option<PortBlocker>,
@@ -30,21 +29,16 @@ pub enum PortBlocker {
 /// The other nodes of the cluster, or why their addresses cannot be read.
 pub type Peers = Result<Vec<Peer>, String>;
 
-/// The probe result for one peer.
 pub struct Peer {
-    /// The name of the peer's operator.
     pub operator: String,
-    /// Whether and how the peer can be reached.
     pub reach: Reach,
 }
 
-/// Whether and how a peer can be reached.
 pub enum Reach {
     /// The running node is connected to the peer, with this round-trip time.
     Connected(Duration),
     /// The peer's port responds at this address, with this round-trip time.
     Reachable(String, Duration),
-    /// No address is known for the peer.
     NoAddress,
     /// None of these host names can be resolved.
     Unresolved(Vec<String>),

@@ -102,7 +102,6 @@ impl RunningNode {
         self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
     }
 
-    /// Whether the running node's status reports a problem with the peer that `operator` runs.
     pub(super) fn reports_failure_of(&self, operator: &str) -> bool {
         let verdict = &self.status.verdict;
         let position = verdict.nodes.iter().position(|node| node.operator == operator);

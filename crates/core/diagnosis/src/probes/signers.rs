@@ -9,12 +9,10 @@ use cluster::words::count;
 use crate::gloas::{Gap, Grade};
 use crate::status::{Finding, Level};
 
-/// The probe results for a node's signers.
 #[derive(Default)]
 pub struct Signers {
     /// All configured signers. If there are none, an external validator client has to sign.
     pub all: Vec<Signer>,
-    /// Where the keystore passwords are stored.
     pub passwords: Option<Passwords>,
 }
 
@@ -24,17 +22,13 @@ pub enum Signer {
     /// The node's local keystores. `Ok` holds the validators whose key shares could be decrypted. `Err` says why the keystores cannot be
     /// used at all.
     Keystores(Result<BTreeSet<GroupKey>, String>),
-    /// A remote signer.
     Remote(Result<RemoteSigner, String>),
 }
 
-/// A remote signer that responded to the probe.
 pub struct RemoteSigner {
     /// The signer's URL, with secrets removed.
     pub name: String,
-    /// How long the signer took to list its keys.
     pub latency: Duration,
-    /// The validators whose key shares the signer holds.
     pub keys: BTreeSet<GroupKey>,
     /// Set if the signer failed the test of whether it can sign Gloas messages, or if that test was inconclusive.
     pub gloas_gap: Option<Gap>,
@@ -42,9 +36,7 @@ pub struct RemoteSigner {
 
 /// Where the keystore passwords are stored. This determines whether a copy of the node's directory exposes the key shares.
 pub enum Passwords {
-    /// Some keystores have a password file beside them.
     Beside {
-        /// The number of keystores with a password file beside them.
         keystores: usize,
         /// The number of this node's keystores, with or without a password file.
         of: usize,

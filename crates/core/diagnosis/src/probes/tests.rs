@@ -92,7 +92,6 @@ fn probed_builder() -> ProbedBuilder {
     }
 }
 
-/// The findings of a healthy node after this change.
 fn after(change: impl FnOnce(&mut Probes)) -> Found {
     let mut probes = healthy();
     change(&mut probes);

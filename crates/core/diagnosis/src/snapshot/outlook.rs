@@ -6,7 +6,6 @@ use crate::facts::{Age, Facts};
 use crate::history::History;
 use crate::status::{Outcome, Outlook, Restart, Verdict};
 
-/// How many slots ahead to search for the next duty.
 const AHEAD: u64 = 64;
 /// The maximum number of upcoming proposals that are described individually.
 const NAMED: usize = 3;

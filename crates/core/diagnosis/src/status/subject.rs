@@ -12,7 +12,6 @@ use crate::risk::{Degradation, Risk, StoredFile};
 pub enum Subject {
     /// This node has stopped signing for all validators as a precaution (the brake), because one was slashed or has a second signer.
     Brake,
-    /// A validator is slashed.
     Slashed,
     /// This node's cluster lock may be outdated. So many peers use a different one that at least one of them must be honest.
     OwnLock,
@@ -74,7 +73,6 @@ pub enum Subject {
     ProposerConfig,
     /// The validator client needs a restart to read its new proposer config.
     ClientRestart,
-    /// A validator is awaiting its deposit.
     Deposit,
     /// The node has to keep running, because a validator that has exited still serves in a sync committee and would be penalised for going
     /// offline.
@@ -98,7 +96,6 @@ pub enum Subject {
     /// The problem is that an otherwise healthy beacon node fails at one specific task, such as sending block events.
     #[serde(rename = "Lapse")]
     Degradation(Degradation),
-    /// Duties of this kind are being missed.
     Loss(DutyKind),
     /// An ongoing problem that can go unnoticed while duties succeed, such as a second node running with this node's identity key.
     Risk(Risk),

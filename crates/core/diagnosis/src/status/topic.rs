@@ -6,7 +6,6 @@ use crate::risk::Risk::{Keymanager, RemoteSigner};
 /// An area that `phalanx check` examines, such as backups or peers. Each topic gets one row of the output. The variants are in display
 /// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "the labels say what they are")]
 pub enum Topic {
     #[default]
     Node,
@@ -25,7 +24,6 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// Returns the label of this topic's row in the output of `phalanx check`.
     pub fn label(self) -> &'static str {
         match self {
             Topic::Node => "Node",

@@ -13,11 +13,8 @@ use crate::words::sentence;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
-    /// The cluster's overall health.
     pub level: Level,
-    /// Whether the cluster is starting, idle, working or stopped.
     pub state: ClusterState,
-    /// The verdict in one line.
     pub title: String,
     /// The supporting details for the headline in `title`, such as the validators' states and recent attestations. Each entry is one line
     /// of text.
@@ -102,17 +99,13 @@ pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Finding {
-    /// What the finding is about.
     pub key: Subject,
-    /// The finding's severity.
     pub level: Level,
-    /// A one-line summary of the problem.
     pub title: String,
     /// Why the problem occurred, as far as this node knows.
     pub cause: String,
     /// The problem's effect, such as missed duties or lost rewards.
     pub consequence: String,
-    /// What the operator should do next.
     pub step: String,
     /// What the operator should do next, as an enum that code can match on. The text in the `step` field is generated from this value.
     #[serde(skip)]
@@ -132,7 +125,6 @@ pub struct Finding {
     /// such as an approval, and for a past failure, whose time is in `failed_slot`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_s: Option<u64>,
-    /// The row of `phalanx check` that shows the finding.
     #[serde(skip)]
     pub topic: Topic,
     /// A short summary of a passed check, such as `3 of 3 connected`. `phalanx check` prints it under the heading `topic`, unless that
@@ -192,7 +184,6 @@ impl Finding {
     }
 }
 
-/// The severity of a finding or verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", from = "String")]
 pub enum Level {
@@ -216,7 +207,6 @@ impl From<String> for Level {
     }
 }
 
-/// The cluster's operating state, as far as this node knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClusterState {
@@ -225,7 +215,6 @@ pub enum ClusterState {
     Starting,
     /// The cluster could work, but has no duties yet, or none any more.
     Idle,
-    /// The cluster is performing its duties.
     Working,
     /// Either this node is unable to sign, or too few nodes are working for the cluster to sign. In the first case, the other nodes may
     /// still be performing the duties.
@@ -240,9 +229,7 @@ pub enum ClusterState {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Margin {
-    /// The total number of nodes.
     pub nodes: usize,
-    /// The number of nodes that are able to sign.
     pub able: usize,
     /// The number of nodes that have just started and cannot sign yet, but will without intervention. They are not counted in `able`.
     pub starting: usize,
@@ -256,9 +243,7 @@ pub struct Margin {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeVerdict {
-    /// The name of the node's operator.
     pub operator: String,
-    /// Whether the cluster can rely on the node.
     pub state: NodeState,
     /// The node's state as a phrase that follows the operator's name.
     pub text: String,
@@ -268,7 +253,6 @@ pub struct NodeVerdict {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// The node is able to sign.
     Able,
     /// The node is briefly unavailable because it is starting or shutting down. A peer also has this state if the local node has only just
     /// started and has not connected to that peer yet.
@@ -282,7 +266,6 @@ pub enum NodeState {
     Silent,
     /// The node reports that it cannot do its duties.
     Unable,
-    /// None of the node's beacon nodes is healthy.
     BeaconNodeFailing,
     /// The peer has not signed the last several attestations. A peer that runs Charon does not report its own health, so missing signatures
     /// are the only sign that it is connected but not working.

@@ -48,7 +48,6 @@ const KINDS: [Kind; 6] = [
 struct Run {
     cluster: Cluster,
     random: fastrand::Rng,
-    /// The planted fault of each node.
     faults: BTreeMap<usize, Kind>,
     /// The nodes that are rebooting, with the slot in which each starts again.
     reboots: BTreeMap<usize, u64>,
@@ -175,7 +174,6 @@ impl Run {
     }
 }
 
-/// Returns how many restarts the status has advised.
 fn run(seed: u64) -> Result<usize, String> {
     let mut run = Run {
         cluster: Cluster::new(Settings { seed, ..home_staker() }),

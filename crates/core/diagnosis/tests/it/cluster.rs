@@ -30,7 +30,6 @@ const SLOTS_BETWEEN_CLOCK_SAMPLES: u64 = 5;
 
 const NICKNAMES: [&str; 7] = ["anna", "ben", "cleo", "dana", "emil", "fay", "gus"];
 
-/// One run of a node.
 struct Process {
     me: PeerIndex,
     started: Time,

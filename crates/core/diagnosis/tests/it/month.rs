@@ -30,7 +30,6 @@ fn reward(seed: u8, epoch: u64, [missed, targets, heads]: Rates) -> AttestationR
     }
 }
 
-/// The first epoch with an alert, and the alert's key.
 fn first_alert(epochs: u64, reward_of: impl Fn(u64) -> AttestationReward) -> Option<(u64, String)> {
     let spec = Spec { slots_per_epoch: 32, ..spec() };
     let mut alerts = DryRun::new(0);

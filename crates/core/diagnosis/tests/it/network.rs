@@ -22,7 +22,6 @@ pub(crate) const MISSED: AttestationReward =
 
 #[derive(Default)]
 pub(crate) struct Network {
-    /// The head of each attestation that has spread.
     heads: BTreeMap<Slot, Root>,
     /// The blocks that came before the attestations were due.
     blocks: BTreeMap<Slot, Proposal>,

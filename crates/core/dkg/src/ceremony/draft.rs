@@ -18,7 +18,6 @@ pub(super) struct LockDraft {
     keys: Vec<Keys>,
     /// The number of existing validators whose keys this ceremony leaves unchanged. They come first in `keys`.
     existing_count: usize,
-    /// The deposit and registration messages of each new validator.
     messages: Vec<ActivationMessages>,
     deposits: Vec<Vec<GroupSignature>>,
     registrations: Vec<GroupSignature>,
@@ -124,7 +123,6 @@ impl LockDraft {
         Ok(())
     }
 
-    /// Builds the lock's entries for the new validators, with their signed deposits and registrations.
     fn new_validators(&self, plan: &Plan) -> Vec<Validator> {
         let to_bytes = |signature: &GroupSignature| SignatureBytes(signature.to_bytes());
         let mut validators = Vec::new();

@@ -49,7 +49,6 @@ impl Peers {
         self.update(peer, |state| state.step = state.step.max(step));
     }
 
-    /// Returns the peers that have not yet reached `stage` of the key ceremony.
     pub(super) fn not_yet_at(&self, plan: &Plan, stage: Stage) -> Vec<PeerIndex> {
         let step = plan.step(stage);
         let is_late = |state: &Peer| match stage {

@@ -9,19 +9,12 @@ use crate::Plan;
 /// A stage of the ceremony. The operators go through the stages together, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// Waiting for all operators to connect.
     Gathering,
-    /// Generating keys, or new shares of existing keys.
     Keys,
-    /// Signing deposits.
     Deposits,
-    /// Signing the validators' builder registrations.
     Registrations,
-    /// Signing the cluster lock with all key shares.
     Lock,
-    /// Signing the cluster lock with each node's identity key.
     NodeSignatures,
-    /// Writing the result to disk.
     Storing,
     /// This node has stored its result, and waits until all other operators have stored theirs.
     Done,
@@ -29,7 +22,6 @@ pub enum Stage {
     Leaving,
 }
 
-/// The stages of a ceremony that generates new keys.
 const MAKING: &[Stage] = &[
     Stage::Gathering,
     Stage::Keys,
@@ -99,10 +91,8 @@ impl fmt::Display for Stage {
     }
 }
 
-/// The current stage, and the operators that the ceremony is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
-    /// The ceremony's current stage.
     pub stage: Stage,
     /// The operators that the ceremony is waiting for, in ascending order. The list includes this node while its own work is pending.
     pub peers: Vec<PeerIndex>,

@@ -22,12 +22,10 @@ pub struct PedersenKeys {
 /// A message of Pedersen's distributed key generation protocol, which is also used for resharing. Each message concerns one validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PedersenMessage {
-    /// A dealer's shares, encrypted for each member.
     Deals(Deals),
     /// The sender's report on the secret shares that it received in `Deals` messages: for each operator that dealt one, whether it was
     /// valid.
     Responses(Responses),
-    /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
     /// The public key of the sender's new share of one validator. The receiver computes the same key itself, so the message confirms that
     /// both got the same result. The message does not name the validator: the receiver finds the validator by matching the key.
@@ -94,7 +92,6 @@ pub struct Justifications {
     /// The zero-based index of the operator that handed out the disputed shares, and now reveals them. In a resharing, this is its position
     /// in the cluster before the change.
     pub dealer: u32,
-    /// One revealed share for each complaint.
     pub justifications: Vec<Justification>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,

@@ -34,13 +34,10 @@ pub struct RunningCluster {
     /// This node's key share for each validator, in the order in which the cluster lock lists the validators. Empty if this node is joining
     /// the cluster.
     pub shares: Vec<SecretKey>,
-    /// The network that the cluster validates on.
     pub network: Network,
-    /// This node's identity key.
     pub key: NodeKey,
 }
 
-/// A change to a running cluster that requires a ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Add validators, one for each pair of fee recipient and withdrawal address. The existing key shares do not change.
@@ -55,7 +52,6 @@ pub enum Change {
     AddOperators(Vec<Enr>),
     /// Remove operators from the cluster, and give the remaining ones new shares of the same validator keys.
     RemoveOperators {
-        /// The operators that leave.
         leaving: Vec<PeerIndex>,
         /// The leaving operators that still take part in the ceremony. They are needed if the remaining operators hold too few key shares.
         helping: Vec<PeerIndex>,
@@ -63,20 +59,13 @@ pub enum Change {
         threshold: Option<u8>,
     },
     /// Replace an operator. The operator that leaves does not take part in the ceremony.
-    ReplaceOperator {
-        /// The operator that leaves.
-        leaving: PeerIndex,
-        /// The operator that joins.
-        joining: Enr,
-    },
+    ReplaceOperator { leaving: PeerIndex, joining: Enr },
 }
 
 /// Existing validator keys that one operator splits for the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Import {
-    /// The operator that has the full keys.
     pub dealer: PeerIndex,
-    /// The validators' public keys and addresses.
     pub validators: Vec<(GroupKey, ValidatorAddresses)>,
     /// The timestamp of their builder registrations, in Unix seconds. Relays keep a previous client's registration if that is later.
     pub registered_at: u64,
@@ -102,9 +91,7 @@ pub enum ChangeError {
     Cluster(#[from] Error),
     /// The change refers to an operator that is not in the lock.
     NoSuchOperator(PeerIndex),
-    /// The change refers to a position at which the lock has no validator.
     NoSuchValidator(usize),
-    /// The change would remove every validator.
     NoValidator,
     /// Validators cannot be removed or imported, because some nodes might run Charon, which cannot agree on a last epoch.
     MoveWithCharon,
@@ -125,7 +112,6 @@ pub enum ChangeError {
     },
     /// The threshold is too low to be safe, or so high that every operator would have to sign.
     Threshold {
-        /// The requested threshold.
         threshold: u8,
         /// The number of operators that remain in the cluster after the removal.
         operators: usize,
@@ -140,7 +126,6 @@ pub enum ChangeError {
         /// The lowest safe signing threshold for the enlarged cluster. It equals that cluster's consensus quorum.
         minimum: usize,
     },
-    /// The change would remove every operator.
     NoOperator,
     /// The cluster has a single operator. That operator's share is the whole key, so resharing cannot invalidate the share.
     SingleOperator,

@@ -32,7 +32,6 @@ fn restarted(mut simulation: Simulation) -> Simulation {
     simulation
 }
 
-/// The liar's announcement of this topic, with all endorsements.
 fn announced(mut simulation: Simulation, topic: Topic) -> Arc<EndorsedAnnouncement> {
     let mut kept = None;
     simulation.run_with(&mut |from, output| {

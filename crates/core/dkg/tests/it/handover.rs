@@ -15,7 +15,6 @@ fn replace(running: &NewCluster, leaving: u8) -> Simulation {
     Simulation::change(running, &[new], &change, Compatibility::PhalanxOnly)
 }
 
-/// Runs the ceremony with a liar that reports this epoch.
 fn claim(simulation: &mut Simulation, liar: PeerIndex, epoch: Epoch) {
     simulation.run_with(&mut |from, output| match output {
         Output::Encode(Announcement::SignedUpTo { session, .. }) if from == liar => {

@@ -14,14 +14,12 @@ use sim::ceremony::{Simulation, ceremony_key, cluster, new_operator, sign};
 
 const LIAR: PeerIndex = PeerIndex(2);
 
-/// The set with one wrong signature.
 pub(crate) fn falsified(set: &SignatureSet) -> Arc<SignatureSet> {
     let mut set = set.clone();
     set.signatures[0].1[95] ^= 1;
     Arc::new(set)
 }
 
-/// Runs a ceremony in which the liar changes its messages for each peer, and signs them.
 fn lie(mut simulation: Simulation, mut change: impl FnMut(PeerIndex, &mut PedersenMessage)) -> Simulation {
     let key = ceremony_key(&simulation.node(LIAR).seed);
     simulation.run_with(&mut |from, output| match output {
@@ -45,7 +43,6 @@ fn deals(mut change: impl FnMut(PeerIndex, &mut Deals)) -> impl FnMut(PeerIndex,
     }
 }
 
-/// The failures of the honest operators.
 fn failures(simulation: &Simulation) -> Vec<Failure> {
     let honest = || simulation.nodes.iter().filter(|node| node.plan.me() != LIAR);
     assert!(honest().all(|node| node.made.is_none()), "nobody gets keys");

@@ -164,7 +164,6 @@ fn a_listener_detects_what_reveals_a_secret() {
     );
 }
 
-/// All groups of this size.
 fn groups(peers: &[PeerIndex], size: usize) -> Vec<Vec<PeerIndex>> {
     let all = (0..1u32 << peers.len()).filter(|group| group.count_ones() as usize == size);
     let members =

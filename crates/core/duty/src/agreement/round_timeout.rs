@@ -16,7 +16,7 @@ const MOST_DOUBLINGS: u32 = 10;
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
     /// Whether this node asks its peers to skip a stalled consensus round, instead of waiting for the round's deadline. Skipping can turn
-    /// on only while all connected peers support it. Obol's Charon client does not.
+    /// on only while all connected peers support it. Charon does not.
     ///
     /// Once on, skipping stays on for this consensus instance, whoever connects later. Each round's deadline is fixed by the round number,
     /// so after a few skips the current round's deadline is far away. If skipping could turn off, a peer could stall the cluster until that

@@ -18,7 +18,6 @@ pub struct ConsensusRules {
     /// The order in which nodes lead the rounds. Each duty starts at a different point in this order, computed from its slot and kind
     /// (`Duty::leader_offset`).
     pub leaders: LeaderOrder,
-    /// The length of a round in milliseconds.
     pub round_ms: u32,
     /// The extra time added to the rounds of a block proposal, because blocks are large.
     pub block_extra: Extra,
@@ -29,20 +28,18 @@ pub struct ConsensusRules {
     pub needs_full_blocks: bool,
 }
 
-/// The consensus protocols that a node supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// The node supports only the QBFT protocol of Obol's Charon client, as earlier Phalanx releases did. Every consensus message carries
-    /// the full data that it votes on, and a round that fails always runs until its timer expires.
+    /// The node supports only the QBFT protocol of Charon, as earlier Phalanx releases did. Every consensus message carries the full data
+    /// that it votes on, and a round that fails always runs until its timer expires.
     Charon,
-    /// The node supports both the QBFT protocol of Obol's Charon client and Phalanx's faster variant, in which votes carry only hashes and
-    /// stalled rounds can be skipped (docs/protocol/fast-protocol.md). It uses the faster one unless a connected peer supports only
-    /// Charon's.
+    /// The node supports both the QBFT protocol of Charon and Phalanx's faster variant, in which votes carry only hashes and stalled rounds
+    /// can be skipped (docs/protocol/fast-protocol.md). It uses the faster one unless a connected peer supports only Charon's.
     Fast,
 }
 
 impl ConsensusRules {
-    /// The leader order, round timer and protocol of Obol's Charon client, whose consensus protocol ID is `/charon/consensus/qbft/2.0.0`
+    /// The leader order, round timer and protocol of Charon, whose consensus protocol ID is `/charon/consensus/qbft/2.0.0`
     /// (docs/protocol/wire.md 4.4 and 4.6).
     pub const CHARON: ConsensusRules = ConsensusRules {
         leaders: LeaderOrder::Rotating { offset: 0 },
@@ -56,7 +53,6 @@ impl ConsensusRules {
     /// Charon's, so that Phalanx and Charon nodes can share a cluster.
     pub const FAST: ConsensusRules = ConsensusRules { protocol: Protocol::Fast, ..ConsensusRules::CHARON };
 
-    /// Returns the QBFT configuration for the duty's consensus instance.
     pub(crate) fn instance(&self, duty: Duty, peers: usize, role: Role, window: &Window) -> qbft::Config {
         let extra = if duty.kind == DutyKind::Proposer { self.block_extra } else { Extra::None };
         let timer = Timer { anchor: window.due(duty), round_ms: self.round_ms, extra };

@@ -32,7 +32,6 @@ struct Entry {
     /// The data proposed for consensus, such as a block. `None` while this node knows only its hash, from consensus messages.
     value: Option<Value>,
     status: ValueStatus,
-    /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
     /// The peers that sent a consensus message with the hash of `value` before this node had the data itself, in order of arrival.
     senders: Vec<PeerIndex>,
@@ -227,7 +226,6 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
 
-    /// Returns the nodes that have proposed the value or voted for it.
     pub(crate) fn supporters(&self, hash: &Hash) -> impl Iterator<Item = PeerIndex> {
         self.entries.get(hash).into_iter().flat_map(|entry| entry.supporters.iter().copied())
     }

@@ -127,7 +127,6 @@ impl ClusterBeaconNodes {
         reached_by_more_than(self.reports.len() - qbft::quorum(self.reports.len()), heads)
     }
 
-    /// Returns the slots of each peer's current and previous head.
     fn heads_of_peers(&self, me: PeerIndex) -> impl Iterator<Item = (Slot, Option<Slot>)> {
         let all = self.reports.iter().zip(&self.earlier_heads).enumerate();
         let peers = all.filter(move |(node, _)| *node != usize::from(me.0));

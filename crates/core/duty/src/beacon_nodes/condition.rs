@@ -24,7 +24,6 @@ pub enum Condition {
     Healthy,
     /// The beacon node is configured as a spare, for use only when others fail. It is not being queried, because another one is healthy.
     Idle,
-    /// The beacon node reports that it is syncing.
     Syncing,
     /// The beacon node's head is at least two slots behind other beacon nodes or the peers, whatever sync status it reports.
     Behind,
@@ -51,7 +50,6 @@ impl Condition {
         Condition::Down,
     ];
 
-    /// The name in logs, metrics and JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Condition::Healthy => "healthy",

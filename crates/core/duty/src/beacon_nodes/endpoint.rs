@@ -36,14 +36,11 @@ pub(super) struct Endpoint {
     /// The heads that the beacon node has announced, latest first.
     heads: VecDeque<Head>,
     pub(super) tip: Option<Tip>,
-    /// The beacon node's latest sync status.
     pub(super) status: Option<SyncStatus>,
-    /// Whether the latest request for the sync status has failed.
     pub(super) has_no_status: bool,
     /// True if the last two sync statuses both reported an unverified head or an offline execution client. If there has been only one
     /// status, that one decides. Two are needed because under Gloas a healthy beacon node may be optimistic for a moment in each slot.
     pub(super) keeps_lacking_execution: bool,
-    /// The beacon node's latest attestation data for the current and the previous epoch.
     votes: BTreeMap<Epoch, AttestationData>,
     /// The slot for which attestation data was last requested. Includes the root of that slot's block, if the block was announced before
     /// the request.
@@ -65,7 +62,6 @@ pub(super) struct Endpoint {
     pub(super) latency_ns: Option<i64>,
 }
 
-/// The latest verified head of a beacon node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,

@@ -21,14 +21,11 @@ pub enum Harm {
     WrongFork,
 }
 
-/// A client whose bug would harm the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientRisk {
-    /// Whether it is a consensus client or an execution client.
     pub layer: Layer,
     /// The consensus or execution client in which a bug could stop the cluster, or make it attest to an invalid fork.
     pub client: ClientCode,
-    /// The harm that a bug in this client could cause.
     pub harm: Harm,
     /// The cluster nodes that a bug in `self.client` would affect:
     ///

@@ -45,11 +45,9 @@ pub struct Ranking {
 pub struct EndpointDetail {
     /// The part of the beacon node's state that is shared with peers.
     pub report: EndpointReport,
-    /// The beacon node's head slot.
     pub head_slot: Option<Slot>,
     /// How many slots the head lags behind the best head of the local beacon nodes or the peers.
     pub slots_behind: u64,
-    /// The latency of attestation data requests, in nanoseconds.
     pub latency_ns: Option<i64>,
 }
 
@@ -205,12 +203,10 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Returns the beacon node's most recently announced head.
     pub(crate) fn head(&self, id: BeaconNodeId) -> Option<&Head> {
         self.get(id)?.head()
     }
 
-    /// The slot of a block that some beacon node has announced.
     pub(crate) fn slot_of(&self, block: Root) -> Option<Slot> {
         self.endpoints.iter().find_map(|endpoint| endpoint.announced(block)).map(|head| head.slot)
     }

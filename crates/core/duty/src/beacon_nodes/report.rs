@@ -54,7 +54,6 @@ impl BeaconRules {
     pub const MOST: usize = 64;
 }
 
-/// The source and the target of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoints {
     /// The justified checkpoint. Once a validator has attested with this source, it cannot use an earlier source for a later target,
@@ -73,9 +72,7 @@ impl From<&AttestationData> for Checkpoints {
 /// A beacon node's self-reported sync status. A reported problem is believed, but a claim to be synced is not taken as proof of health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncStatus {
-    /// The beacon node's head slot.
     pub head_slot: Slot,
-    /// Whether the beacon node reports that it is syncing.
     pub is_syncing: bool,
     /// Whether the beacon node's execution client is offline, or has not verified the head block.
     pub lacks_execution: bool,
@@ -117,7 +114,6 @@ impl BeaconReport {
     }
 }
 
-/// The state of one beacon node, as reported to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointReport {
     /// Whether the sender's operator has configured this as a main, fallback or spare beacon node.
@@ -126,7 +122,6 @@ pub struct EndpointReport {
     pub clients: Clients,
     /// The beacon node's health, as assessed by the cluster node that uses it and sends this report.
     pub condition: Condition,
-    /// The beacon node's checkpoints for the current epoch.
     pub checkpoints: Option<Checkpoints>,
     /// True if this beacon node's checkpoints may just be out of date, and so are no evidence of a chain split. That is the case if the
     /// beacon node is unhealthy, or lags behind its operator's other beacon nodes.

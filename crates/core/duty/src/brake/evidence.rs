@@ -18,9 +18,7 @@ pub const MOST_REPORTED_EVIDENCE: usize = 16;
 /// A node's evidence of a second signer, without what its operator has acknowledged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EvidenceReport {
-    /// What the node has found on chain itself.
     pub seen: BTreeSet<Evidence>,
-    /// What has engaged the node's brake.
     pub confirmed: BTreeSet<Evidence>,
 }
 
@@ -39,7 +37,6 @@ impl EvidenceReport {
     }
 }
 
-/// This node's own evidence, and each peer's latest report.
 #[derive(Debug, Default)]
 pub(super) struct EvidenceTally {
     own: EvidenceReport,
@@ -69,7 +66,6 @@ impl EvidenceTally {
         self.peers.insert(peer, (now, report));
     }
 
-    /// Returns the evidence that `needed` operators have proved, or that `quorum` operators list.
     pub(super) fn confirmed(&self, needed: usize, quorum: usize, now: Time) -> BTreeSet<Evidence> {
         let current = self.peers.values().filter(|(at, _)| now <= at.plus_ms(REPORT_LIFETIME_MS));
         let reports: Vec<&EvidenceReport> = current.map(|(_, report)| report).chain([&self.own]).collect();

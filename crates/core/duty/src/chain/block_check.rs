@@ -14,11 +14,8 @@ use crate::{BlockPosition, BlockStatus, Duty, DutyKind};
 /// verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
-    /// The block root.
     pub root: Root,
-    /// The block's slot.
     pub slot: Slot,
-    /// The root of the parent block.
     pub parent_root: Root,
     /// Whether the execution client has not verified its payload yet.
     pub is_optimistic: bool,
@@ -43,7 +40,6 @@ pub enum HeaderQuery {
 #[derive(Clone, Copy, Debug)]
 pub struct BlockCheck {
     duty: Duty,
-    /// The first slot of the duty's epoch.
     first_slot: Slot,
     /// The slot of the block, once the beacon node has reported it.
     slot: Slot,

@@ -100,7 +100,6 @@ impl Engine {
         }
     }
 
-    /// Steps the duty's consensus instance and executes its outputs.
     pub(super) fn step_consensus(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
         // The duty is over, and the sweep will drop it. If the process was suspended, stepping the instance would send a
         // ROUND_CHANGE for every round that it has missed.

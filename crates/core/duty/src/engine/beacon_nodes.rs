@@ -24,7 +24,6 @@ use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
-    /// The next slot in which to poll this node's beacon nodes for their source and target checkpoints.
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
@@ -150,7 +149,6 @@ impl Engine {
         }
     }
 
-    /// Sends this node's latest beacon node report to a newly connected peer.
     pub(super) fn send_latest_beacon_report(&self, peer: PeerIndex, out: &mut Vec<Output>) {
         if let Some(Some(report)) = self.beacon.cluster.reports().get(usize::from(self.config.me.0)) {
             self.send_beacon_report(To::Peer(peer), report.clone(), out);

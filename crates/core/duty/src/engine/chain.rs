@@ -142,7 +142,6 @@ impl Engine {
         }
     }
 
-    /// Starts consensus on the value to sign for the duty.
     pub(super) fn begin_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         self.start_agreement(duty, out);
         self.fetch_own_value(duty, out);
@@ -317,7 +316,6 @@ impl Engine {
         }
     }
 
-    /// Schedules the next poll for payload attestation data.
     fn plan_payload_poll(&mut self, duty: Duty) {
         if let Some(state) = self.duties.get_mut(&duty) {
             let at = chain::next_payload_poll(duty.slot, self.now, &self.window);

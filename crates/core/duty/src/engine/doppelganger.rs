@@ -33,7 +33,6 @@ impl Engine {
         self
     }
 
-    /// Has the effect of [`Input::SharesConfirmed`](crate::Input::SharesConfirmed).
     pub fn confirm_shares(&mut self, are_confirmed: bool) {
         if let Some(check) = &mut self.doppelganger {
             check.confirm_shares(are_confirmed);
@@ -166,7 +165,6 @@ impl Engine {
         }
     }
 
-    /// Tells the doppelganger check for which validators `peer` is signing.
     pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, set: &PartialSet, out: &mut Vec<Output>) {
         let kind = set.duty.kind;
         if !self.is_other_peer(peer) || !(kind.is_slashable() || is_sign_of_life(kind)) {

@@ -67,7 +67,6 @@ enum Next {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct AttestationRank {
     is_believed: bool,
-    /// The slot of the block that the data attests to.
     slot: Slot,
     is_followed: bool,
     is_announced: bool,

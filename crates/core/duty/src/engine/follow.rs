@@ -1,9 +1,8 @@
 //! Infers a consensus decision from peers' partial signatures, for when too few COMMIT votes arrive
 //! (docs/decisions/0015-signatures-show-a-decision.md).
 //!
-//! This is needed with peers that run Charon, Obol's distributed validator client. A Charon node stops taking part in consensus as soon as
-//! it has decided, so its COMMIT may never arrive. If another peer is down as well, this node may get no quorum of COMMITs. It would then
-//! never decide, and so never sign.
+//! This is needed with peers that run Charon. A Charon node stops taking part in consensus as soon as it has decided, so its COMMIT may
+//! never arrive. If another peer is down as well, this node may get no quorum of COMMITs. It would then never decide, and so never sign.
 
 use qbft::Hash;
 

@@ -106,7 +106,6 @@ impl Engine {
         if is_for_duty { Ok(()) } else { Err(DutyFault::OtherDuty) }
     }
 
-    /// Stores this node's verified partial signatures, and sends them to all peers.
     pub(super) fn store_and_send_partials(
         &mut self,
         duty: Duty,

@@ -3,8 +3,7 @@
 //! - For some duties, such as attestations, each node votes for its own data in round 1 without waiting for a leader.
 //! - Nodes can agree to skip a round before its timer expires.
 //!
-//! Both belong to Phalanx's own peer protocol (the fast protocol). They are off while a peer speaks only the protocol of Charon, Obol's
-//! distributed validator client.
+//! Both belong to Phalanx's own peer protocol (the fast protocol). They are off while a peer speaks only the protocol of Charon.
 
 use std::collections::BTreeMap;
 

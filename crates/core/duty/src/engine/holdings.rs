@@ -6,9 +6,7 @@ use super::Engine;
 /// peers × validators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holdings {
-    /// The number of epochs whose duties are known.
     pub epochs: usize,
-    /// The number of duties that have a consensus instance.
     pub agreements: usize,
     /// The number of consensus values (candidate data to sign, such as blocks) stored for all duties.
     pub values: usize,

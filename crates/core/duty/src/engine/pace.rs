@@ -23,7 +23,6 @@ pub(super) struct Pace {
     agreeing_since: Option<Time>,
 }
 
-/// The latest broadcast of this node's status.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     at: Time,

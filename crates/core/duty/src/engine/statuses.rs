@@ -76,7 +76,6 @@ impl Engine {
         }
     }
 
-    /// Sends this node's status to a newly connected peer.
     pub(super) fn greet_peer(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         if self.speaks_fast() {
             self.presence.connect(peer, self.now);

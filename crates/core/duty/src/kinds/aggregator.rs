@@ -145,7 +145,6 @@ fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     selected.collect()
 }
 
-/// Finds the decided aggregate for this committee and attestation data.
 fn aggregate<'a>(
     mut decided: impl Iterator<Item = &'a Attestation>,
     data_root: Root,

@@ -82,7 +82,6 @@ impl Steps for Attester {
     }
 }
 
-/// What the cluster decided to attest to in the slot.
 pub(crate) fn decided_attestation<'a>(view: View<'a>, slot: Slot) -> Option<&'a AttestationData> {
     view.duties.agreement(&Duty::new(slot, DutyKind::Attester))?.decision()?.attestation_data()
 }

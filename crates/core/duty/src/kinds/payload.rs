@@ -53,7 +53,6 @@ impl Steps for Payload {
     }
 }
 
-/// The decided block of the slot, and its proposer.
 fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Proposal>)> {
     match view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.decision()? {
         Content::Proposer { key, proposal } => Some((key, proposal)),

@@ -11,7 +11,6 @@ use crate::{AttesterDatum, Combination, EpochDuties, Partial, ValidatorConfig};
 
 const SLOT: Slot = Slot(17);
 
-/// What a node knows, to be looked at.
 struct Node {
     config: Config,
     window: Window,

@@ -1,4 +1,4 @@
-//! Decides whether this node's slashing DB (the ledger) is up to date, and what the node may sign until that is known.
+//! Decides whether this node's ledger is up to date, and what the node may sign until that is known.
 //!
 //! # Asking the peers
 //!

@@ -41,7 +41,6 @@ pub(super) struct Resolved {
     pub(super) payload_committee: PayloadCommittees,
 }
 
-/// The cluster's members of the payload timeliness committees, by slot.
 pub(super) type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {

@@ -72,7 +72,6 @@ impl Retries {
         due.map(|(epoch, _)| *epoch).collect()
     }
 
-    /// Returns when the next retry is due.
     pub(super) fn next(&self) -> Option<Time> {
         self.0.values().filter_map(|retry| retry.at).min()
     }

@@ -17,7 +17,6 @@ use crate::{Assignment, Reason, SyncMember};
 /// The local state against which proposed aggregates are validated.
 pub(crate) struct AggregatorView<'a> {
     pub(crate) slot: Slot,
-    /// The slot's fork.
     pub(crate) fork: Fork,
     /// The attestation data that the cluster decided on, or `None` if this node does not know it yet.
     pub(crate) decided: Option<&'a AttestationData>,
@@ -26,7 +25,6 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
     /// Whether each validator is selected as an aggregator. Only lists validators whose combined selection proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
-    /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
     /// Whether consensus has taken long enough to relax validation. That takes at least f + 1 rounds, where f is the number of faulty nodes
     /// tolerated.

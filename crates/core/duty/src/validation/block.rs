@@ -20,7 +20,6 @@ const BID_TOLERANCE_PERCENT: u64 = 10;
 /// The local state against which a leader's block is validated.
 pub(crate) struct ProposerView<'a> {
     pub(crate) slot: Slot,
-    /// The slot's fork.
     pub(crate) fork: Fork,
     /// The slot's proposer, or `None` if not known yet.
     pub(crate) proposer: Option<&'a ProposerSlot>,
@@ -33,9 +32,7 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) later_blocks: u8,
     /// Whether this node had received and verified its head block before the attestations of that block's slot were due.
     pub(crate) is_head_timely: bool,
-    /// The addresses that are acceptable as the block's fee recipient.
     pub(crate) fee_recipients: &'a [Address],
-    /// Whether the cluster accepts blocks from builders.
     pub(crate) takes_builders: bool,
     /// The value of the block's builder bid in Gwei, or `None` if it has no bid.
     ///

@@ -55,7 +55,6 @@ fn set() -> BTreeMap<GroupKey, AttesterDatum> {
     (1..=3).map(|number| (key(number), AttesterDatum { data: data(), duty: place(number) })).collect()
 }
 
-/// What is made of a set by a node that knows everything.
 fn outcome(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>, is_late: bool) -> Validity {
     let (spec, on_duty) = (spec(), on_duty());
     let (on_duty, own, head) = (Some(&on_duty), own.as_ref(), KNOWN);
@@ -408,7 +407,6 @@ const VOTE: PayloadAttestationData = PayloadAttestationData {
     blob_data_available: true,
 };
 
-/// These validators vote the same.
 fn votes(validators: &[u8], vote: PayloadAttestationData) -> BTreeMap<GroupKey, PayloadAttestationData> {
     validators.iter().map(|number| (key(*number), vote)).collect()
 }

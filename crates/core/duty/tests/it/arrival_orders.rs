@@ -11,21 +11,14 @@ use crate::scene::{Responder, Scene, slot_as_leader};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Event {
-    /// The time of the duty comes.
     Due,
-    /// The beacon node returns the duties.
     Duties,
-    /// The leader's value arrives.
     Proposal,
-    /// The peers finish a duty of the slot.
     Finished(DutyKind),
-    /// A responder that was held back starts responding.
     Responds(Responder),
     /// The validator client sends its request, and signs as soon as it has the response.
     Client,
-    /// These peers send their partial signatures.
     Signed(&'static [u8]),
-    /// A peer's COMMIT shows the value.
     Commit,
 }
 
@@ -37,7 +30,6 @@ pub(crate) fn orders<T: Copy>(events: &[T]) -> Vec<Vec<T>> {
     orders(rest).into_iter().flat_map(with_first).collect()
 }
 
-/// A duty and the samples that its events need.
 struct Case {
     fork: Fork,
     slot: u64,

@@ -10,7 +10,6 @@ use crate::several::{
     THREE, TWO, WITH_FALLBACK, assert_right_votes, break_after, change_all, conditions, decided_ms, each_with,
 };
 
-/// Three beacon nodes that get each block at these times.
 fn with_blocks_at(times_ms: [i64; 3]) -> World {
     let mut world = World::new(each_with(THREE));
     (0..3).for_each(|position| {

@@ -14,7 +14,6 @@ use crate::node::{Node, said};
 
 const SLOT: u64 = 4;
 
-/// A world at the start of [`SLOT`], in which the cluster proposes.
 fn world(nodes: usize, is_gloas: bool, takes_builders: bool) -> World {
     let gloas_from = is_gloas.then_some(0);
     let settings = Settings { nodes, gloas_from, takes_builders, sync_members: 0, ..Settings::default() };

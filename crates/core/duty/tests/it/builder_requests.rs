@@ -10,7 +10,6 @@ use crate::node::{Node, Outputs, settings, spec};
 const SLOT: Slot = Slot(12);
 const EARLY_DUTY: Duty = Duty::new(SLOT, DutyKind::BuilderRequests);
 
-/// A node of a chain of that fork an epoch before a validator of the cluster proposes.
 fn before(fork: Fork) -> (Node, GroupKey) {
     let mut node = Node::started(&settings(), (2, 6_000), |config| config.spec = spec(fork));
     (0..3).for_each(|epoch| _ = node.resolve(epoch));

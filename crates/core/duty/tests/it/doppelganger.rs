@@ -55,7 +55,6 @@ fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) {
     })));
 }
 
-/// Waits for the epoch's liveness request, and responds.
 fn assess(node: &mut Node, epoch: u64, liveness: Option<Liveness>) -> Outputs {
     let is_request = |output: &Output| matches!(output, Output::CheckLiveness(of) if *of == Epoch(epoch));
     node.wake_until(node.time(100, 0), is_request).expect("the liveness is requested");

@@ -22,7 +22,6 @@ fn last_response(world: &World, node: usize) -> Result<(), Reason> {
     world.nodes[node].received.last().expect("it is answered").1[0]
 }
 
-/// What a peer would send.
 fn exit_of(world: &World, node: usize, epoch: u64, validator: u8) -> PartialSet {
     let message = VoluntaryExit { epoch: Epoch(epoch), validator_index: validator_index(validator) };
     let signed = Signed::Exit(message);

@@ -38,7 +38,6 @@ pub(crate) fn built() -> (Node, Value, Signed) {
     (node, blinded, signed)
 }
 
-/// For each block that is published, whether it is whole.
 pub(crate) fn published(outputs: &Outputs) -> Vec<bool> {
     let block = |output: &Output| match output {
         Output::Publish { what: Publication::Block(block), .. } => Some(!block.blinded()),
@@ -71,7 +70,6 @@ fn signatures_of_a_bare_root_show_the_decision() {
     assert_eq!(node.wake_through(node.time(12, 300)).permits().len(), 1);
 }
 
-/// What each running node has reported of the duty.
 pub(crate) fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
     let running = world.nodes.iter().filter(|node| node.engine.is_some());
     let report = |(_, event): &(_, EngineEvent)| match event {

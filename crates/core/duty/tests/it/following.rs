@@ -17,7 +17,6 @@ use crate::node::{Node, Outputs, data, said, vote_of};
 
 const DUTY: Duty = Duty::new(Slot(10), DutyKind::Attester);
 
-/// A node that has prepared the leader's vote and has one COMMIT of a peer.
 fn short_of_commits() -> (Node, Value) {
     let mut node = Node::before(10);
     node.at(10, 4_000);
@@ -46,7 +45,6 @@ fn decision(outputs: &Outputs) -> Option<Hash> {
     })
 }
 
-/// What the node decides in the rest of the slot.
 fn decided_later(node: &mut Node) -> Option<Hash> {
     decision(&node.wake_through(node.time(11, 0)))
 }

@@ -21,7 +21,6 @@ fn searches(outputs: &Outputs) -> bool {
     outputs.0.iter().any(|output| matches!(output, Output::SearchBlocks(_)))
 }
 
-/// A search up to this head, which finds an attestation for the slot `attested`.
 pub(crate) fn searched(node: &Node, head: u64, attested: Option<u64>) -> Input {
     let included = |slot| IncludedAttestation {
         included_in: Slot(slot + 1),

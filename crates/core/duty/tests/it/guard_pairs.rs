@@ -26,7 +26,6 @@ enum Guard {
     RunsTwice,
     /// The keys were split, and another client may still attest.
     Doppelganger,
-    /// The node comes from a backup.
     Restored,
     /// Every operator has a veto, and the own beacon node names another source.
     OtherSource,
@@ -39,7 +38,6 @@ use Guard::{Brake, Contradicted, Doppelganger, OtherSource, Restored, RunsTwice,
 const GUARDS: [Guard; 8] =
     [Brake, Contradicted, Unwitnessed, RunsTwice, Doppelganger, Restored, OtherSource, SlowLedger];
 
-/// The rule, as the manual states it.
 fn forbids(guard: Guard, kind: DutyKind) -> bool {
     match kind {
         DutyKind::Attester => true,

@@ -13,16 +13,11 @@ use slashing::Signable;
 use crate::samples::{SLOT, Sample, agreed_kinds, due_ms};
 use crate::scene::{Responder, Scene, slot_as_leader};
 
-/// How a value reaches a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Its own beacon node gives it, and it leads.
     Own,
-    /// The leader proposes it.
     Proposed,
-    /// A quorum has decided it.
     Decided,
-    /// Two peers have signed it.
     Followed,
 }
 

@@ -7,7 +7,6 @@ use sim::world::{Settings, World};
 
 use crate::node::{Node, Outputs, settings, spec};
 
-/// The round trip between two homes.
 pub(crate) const ROUND_TRIP_MS: i64 = 80;
 
 /// A cluster with that round trip and uplinks of 25 Mbit/s. It proposes in every slot.
@@ -31,7 +30,6 @@ pub(crate) fn running(settings: Settings, dead: usize) -> World {
     world
 }
 
-/// How many milliseconds into its slot the node has completed the duty's signature.
 pub(crate) fn completed_ms(world: &World, node: usize, duty: Duty) -> i64 {
     let at =
         world.when(node, |event| matches!(event, EngineEvent::Aggregated { duty: of, .. } if *of == duty));
@@ -47,7 +45,6 @@ pub(crate) fn fast_node(fork: Fork, moment: (u64, i64)) -> Node {
     node_at_a_distance(fork, moment, [ROUND_TRIP_MS; 3], |_| {})
 }
 
-/// The same with these round trips to the peers.
 pub(crate) fn node_at_a_distance(
     fork: Fork,
     (slot, ms): (u64, i64),
@@ -67,13 +64,11 @@ pub(crate) fn node_at_a_distance(
     node
 }
 
-/// The peer sends a status that shows this round trip.
 pub(crate) fn is_ready(node: &mut Node, peer: u8, round_trip_ms: i64) -> Outputs {
     let status = ready(node, round_trip_ms);
     send(node, peer, PeerMessage::Status(status))
 }
 
-/// That status.
 pub(crate) fn ready(node: &Node, round_trip_ms: i64) -> PeerStatus {
     PeerStatus {
         votes_from: Some(Slot(0)),
@@ -91,7 +86,6 @@ pub(crate) fn send(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {
     node.step(Input::Message { from: PeerIndex(peer), message })
 }
 
-/// The unsigned messages among the outputs.
 pub(crate) fn messages(outputs: &Outputs) -> Vec<(To, &PeerMessage)> {
     let sent = outputs.0.iter().filter_map(|output| match output {
         Output::SendMessage { to, message } => Some((*to, message)),

@@ -120,7 +120,6 @@ fn a_majority_cannot_make_a_node_pay_a_stranger() {
     assert!(reported, "{:?}", world.nodes[0].rejections);
 }
 
-/// The node's ledger remembers another vote of the validator for that target.
 fn voted_before(world: &mut World, node: usize, key: cluster::GroupKey, target: u64) {
     let what = Signable::Attestation { source: eth::Epoch(target - 1), target: eth::Epoch(target) };
     let item = Item { key, what, signing_root: Root([1; 32]) };

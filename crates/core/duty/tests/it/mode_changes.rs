@@ -81,7 +81,6 @@ fn has_requested_skip(outputs: &Outputs) -> bool {
     outputs.events().iter().any(|event| matches!(event, EngineEvent::SkipRequested { .. }))
 }
 
-/// A node beside an old peer, at the moment at which the attestation is due.
 fn beside_an_old_peer(round_trip_ms: i64) -> Node {
     let mut node = node_at_a_distance(Fork::Fulu, (SLOT, 1_000), [round_trip_ms; 3], |_| {});
     downgrade(&mut node);

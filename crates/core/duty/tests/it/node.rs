@@ -146,25 +146,21 @@ impl Node {
         Outputs(all)
     }
 
-    /// Delivers the epoch's duties from the beacon node.
     pub(crate) fn resolve(&mut self, epoch: u64) -> Outputs {
         let duties = self.chain.duties(Epoch(epoch));
         self.step(Input::Resolved(duties))
     }
 
-    /// Delivers a request from the validator client.
     pub(crate) fn request(&mut self, query: ClientQuery) -> Outputs {
         self.requests += 1;
         self.step(Input::Query { request: RequestId(self.requests), query })
     }
 
-    /// The validator client hands in.
     pub(crate) fn submit(&mut self, submission: Submission) -> Outputs {
         self.requests += 1;
         self.step(Input::Submit { request: RequestId(self.requests), submission })
     }
 
-    /// What a beacon node that sees that head would have the cluster attest to.
     pub(crate) fn vote(&self, slot: u64, head: u8) -> Value {
         let duty = sim::world::attesting(slot);
         let what = Fetch::Attestation(self.chain.attesters(Slot(slot)));
@@ -172,7 +168,6 @@ impl Node {
         self.chain.value(duty, &what, &beacon).expect("the beacon node is up")
     }
 
-    /// Delivers the local beacon node's value for the duty.
     pub(crate) fn fetched(&mut self, duty: Duty, value: &Value) -> Outputs {
         let value = value.clone();
         self.step(match duty.kind {
@@ -181,7 +176,6 @@ impl Node {
         })
     }
 
-    /// A peer says that, showing these values.
     pub(crate) fn receive(&mut self, duty: Duty, message: Message, values: &[&Value]) -> Outputs {
         let values = values.iter().copied().cloned().collect();
         self.step(sim::world::from_signer(ConsensusMessage { duty, message, values }))
@@ -196,14 +190,12 @@ impl Node {
         self.receive(duty, message, &[value])
     }
 
-    /// A peer shows that the others have decided.
     pub(crate) fn decided(&mut self, duty: Duty, value: &Value) -> Outputs {
         let commits = (1..4).map(|peer| said(Kind::Commit, peer, 1, Some(value.hash))).collect();
         let message = Message { justification: commits, ..said(Kind::Decided, 1, 1, Some(value.hash)) };
         self.receive(duty, message, &[value])
     }
 
-    /// What the ledger and the workers make of these outputs, and what follows from it.
     pub(crate) fn carry_out(&mut self, outputs: &Outputs) -> Outputs {
         let mut all = Vec::new();
         for output in &outputs.0 {
@@ -230,21 +222,18 @@ impl Node {
         Outputs(all)
     }
 
-    /// Refuses the value to all its validators, as the ledger would.
     pub(crate) fn refuse(&mut self, consulted: &Outputs, rejection: &Rejection) -> Outputs {
         let [(duty, value, request)] = consulted.consulted()[..] else { panic!("{consulted:?}") };
         let refused = request.items.iter().map(|item| (item.key, rejection.clone())).collect();
         self.step(Input::Consulted { duty, value, refused })
     }
 
-    /// A signature of that node's share.
     pub(crate) fn partial(&self, node: u8, key: &GroupKey, signed: Signed) -> Partial {
         let share = share(node.into());
         let signature = sign(key, share, signed.signing_root(&self.spec));
         Partial { share, signed, signature }
     }
 
-    /// A peer sends its signature.
     pub(crate) fn signed(&mut self, node: u8, duty: Duty, key: GroupKey, signed: Signed) -> Outputs {
         let partial = self.partial(node, &key, signed);
         self.step(Input::Partials { from: PeerIndex(node), set: PartialSet::single(duty, key, partial) })
@@ -272,18 +261,15 @@ impl Node {
     }
 }
 
-/// The vote of the validator.
 pub(crate) fn vote_of(data: AttestationData, duty: &eth::AttesterDuty) -> Signed {
     Signed::Attestation { data, validator: Some(duty.validator_index), committee: duty.committee_index }
 }
 
-/// What a value has the validators attest to.
 pub(crate) fn data(value: &Value) -> AttestationData {
     let Content::Attester(set) = &value.content else { panic!("it is an attester's: {value:?}") };
     set.values().next().expect("somebody attests").data
 }
 
-/// What a peer says of a value, or that it has prepared none.
 pub(crate) fn said(kind: Kind, peer: u8, round: u64, value: Option<Hash>) -> Message {
     Message {
         kind,
@@ -323,7 +309,6 @@ impl Outputs {
         self.all(|output| if let Output::Respond { response, .. } = output { Some(response) } else { None })
     }
 
-    /// Why requests were refused.
     pub(crate) fn rejections(&self) -> Vec<Reason> {
         let rejection = |response: &&ClientResponse| {
             if let ClientResponse::Refused(why) = response { Some(*why) } else { None }
@@ -331,7 +316,6 @@ impl Outputs {
         self.responses().iter().filter_map(rejection).collect()
     }
 
-    /// What became of what was handed in, item by item.
     pub(crate) fn received(&self) -> Vec<Result<(), Reason>> {
         let received = |response: &ClientResponse| {
             if let ClientResponse::Received(items) = response { items.clone() } else { vec![] }
@@ -345,7 +329,6 @@ impl Outputs {
         )
     }
 
-    /// How many signatures are to be verified.
     pub(crate) fn verifications(&self) -> usize {
         self.all(|output| if let Output::Verify { items, .. } = output { Some(items.len()) } else { None })
             .iter()
@@ -363,7 +346,6 @@ impl Outputs {
         })
     }
 
-    /// Returns the permit requests sent to the ledger.
     pub(crate) fn permits(&self) -> Vec<&Request> {
         self.all(|output| if let Output::Permit { request, .. } = output { Some(request) } else { None })
     }
@@ -375,7 +357,6 @@ impl Outputs {
         })
     }
 
-    /// By job, the shares that are combined for each item.
     pub(crate) fn combined(&self) -> Vec<Vec<Vec<u8>>> {
         let shares = |item: &duty::Combine| item.partials.iter().map(|(share, _)| share.number()).collect();
         self.all(|output| match output {
@@ -384,7 +365,6 @@ impl Outputs {
         })
     }
 
-    /// What is said to all peers in the consensus on the duty.
     pub(crate) fn said(&self, of: Duty) -> Vec<(Kind, Option<Hash>)> {
         self.all(|output| match output {
             Output::Send { to: To::All, duty, draft, .. } if *duty == of => Some((draft.kind, draft.value)),
@@ -392,7 +372,6 @@ impl Outputs {
         })
     }
 
-    /// The own partial signatures that leave the node.
     pub(crate) fn sent(&self) -> Vec<&PartialSet> {
         self.all(|output| if let Output::SendPartials { set, .. } = output { Some(set) } else { None })
     }

@@ -21,7 +21,6 @@ fn query(slot: u64) -> ClientQuery {
     ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) }
 }
 
-/// The validators on duty in the slot, with the vote that each signs.
 fn votes(node: &Node, data: AttestationData) -> BTreeMap<GroupKey, Root> {
     let root = |duty: &eth::AttesterDuty| vote_of(data, duty).signing_root(&node.spec);
     node.chain.attesters(data.slot).iter().map(|duty| (GroupKey(duty.pubkey), root(duty))).collect()

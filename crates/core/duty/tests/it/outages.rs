@@ -16,9 +16,7 @@ const EPOCH_MS: i64 = 96_000;
 /// What a duty waits for when the outage begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stuck {
-    /// A beacon node that is down.
     Beacon,
-    /// The votes of the peers.
     Votes,
     /// The quarter of a second before their signatures are followed.
     Following,

@@ -7,7 +7,6 @@ use sim::world::{Settings, World, leader, proposing};
 
 const SLOT: u64 = 4;
 
-/// A world in which the beacon nodes of these rounds' leaders lack the payload.
 fn world(nodes: usize, lacking_rounds: &[u64]) -> World {
     let mut world = World::new(Settings {
         nodes,

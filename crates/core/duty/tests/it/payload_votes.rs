@@ -50,7 +50,6 @@ fn is_vote(what: &Fetch) -> bool {
     matches!(what, Fetch::PayloadAttestation(members) if members.len() == 2)
 }
 
-/// The value is decided with the votes of the peers.
 fn begun(node: &mut Node, value: &Value) {
     assert_eq!(requested(&node.at(12, 6_000)), 1, "the payload is due");
     node.fetched(VOTING, value);

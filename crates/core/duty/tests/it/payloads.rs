@@ -28,7 +28,6 @@ fn begun() -> (Node, GroupKey) {
     (node, key)
 }
 
-/// A block with the payload that it promises.
 fn contents(node: &Node) -> BlockContents {
     let mut contents = BlockContents::default();
     contents.block.slot = SLOT;

@@ -47,7 +47,6 @@ fn restore_all(world: &mut World) -> Vec<(usize, Watermarks)> {
     sent
 }
 
-/// The duties of that kind that the node signed since then.
 fn signed(world: &World, since: usize, duty: fn(u64) -> Duty) -> Vec<u64> {
     let sets = world.nodes[NODE].sent_partials[since..].iter().map(|(_, set)| set.duty);
     sets.filter(|signed| *signed == duty(signed.slot.0)).map(|duty| duty.slot.0).collect()

@@ -28,7 +28,6 @@ fn reply(node: &Node, seen: Option<Watermarks>, duplicate: Option<InstanceId>) -
     WatermarkReply { at: node.now, seen, since: Some(Time(-1)), linked_since: Some(Time(-1)), duplicate }
 }
 
-/// Has the peer reply that it has seen these signatures from this node.
 fn reports(node: &mut Node, peer: u8, seen: impl Into<Watermarks>) -> Outputs {
     let reply = reply(node, Some(seen.into()), None);
     node.step(Input::WatermarkReply { from: PeerIndex(peer), reply })
@@ -322,7 +321,6 @@ fn a_node_that_was_away_for_a_slot_at_most_has_received_everything() {
     }
 }
 
-/// Returns the `linked_since` in the node's reply to a query that the peer sends at this time.
 fn linked_since(node: &mut Node, peer: u8, (slot, ms): (u64, i64)) -> Option<Time> {
     node.now = node.time(slot, ms);
     requests(node, peer, 1, None).0.into_iter().find_map(|output| match output {

@@ -179,7 +179,6 @@ fn an_operator_who_vouches_for_the_ledger_need_not_wait() {
     assert!(world.has_signed(NODE, attesting(10)));
 }
 
-/// A Byzantine node that replies with made-up watermarks.
 #[derive(Debug)]
 struct InventedWatermarks(Option<Watermark>);
 

@@ -20,17 +20,14 @@ use crate::node::{Node, data, vote_of};
 /// A slot in the middle of an epoch, in which a peer leads the first round of every kind.
 pub(crate) const SLOT: u64 = 12;
 
-/// What an honest cluster agrees on and signs for a duty.
 #[derive(Clone, Debug)]
 pub(crate) struct Sample {
     pub(crate) duty: Duty,
     /// What is agreed on, if anything.
     pub(crate) value: Option<Value>,
-    /// The messages to sign, one for each assignment.
     pub(crate) signed: Vec<(GroupKey, Signed)>,
 }
 
-/// Every kind that running nodes agree on or sign, in each fork that has it.
 pub(crate) fn every_kind() -> impl Iterator<Item = (Fork, DutyKind)> {
     let forks = |kind| match kind {
         DutyKind::Signature | DutyKind::BuilderRegistration => &[][..],
@@ -52,17 +49,14 @@ pub(crate) fn every_kind() -> impl Iterator<Item = (Fork, DutyKind)> {
     DutyKind::ALL.into_iter().flat_map(move |kind| forks(kind).iter().map(move |fork| (*fork, kind)))
 }
 
-/// Those that are agreed on.
 pub(crate) fn agreed_kinds() -> impl Iterator<Item = (Fork, DutyKind)> {
     every_kind().filter(|(_, kind)| kind.has_consensus())
 }
 
-/// Those that are signed.
 pub(crate) fn signed_kinds() -> impl Iterator<Item = (Fork, DutyKind)> {
     every_kind().filter(|(_, kind)| kind.is_signed())
 }
 
-/// The duties of the same slot that a kind builds on.
 pub(crate) fn prerequisites(kind: DutyKind) -> &'static [DutyKind] {
     match kind {
         DutyKind::Proposer => &[DutyKind::Randao],
@@ -109,12 +103,10 @@ pub(crate) fn due_ms(fork: Fork, kind: DutyKind) -> i64 {
 }
 
 impl Sample {
-    /// The sample of a slot, as a healthy beacon node has it.
     pub(crate) fn new(node: &Node, slot: u64, kind: DutyKind) -> Sample {
         Sample::seen_by(node, slot, kind, &Beacon::default())
     }
 
-    /// The sample of a slot, as that beacon node has it.
     pub(crate) fn seen_by(node: &Node, slot: u64, kind: DutyKind, beacon: &Beacon) -> Sample {
         let (slot, epoch) = (Slot(slot), node.spec.epoch_of(Slot(slot)));
         let duty = Duty::new(if kind == DutyKind::Exit { node.spec.first_slot(epoch) } else { slot }, kind);
@@ -126,12 +118,10 @@ impl Sample {
         Sample { duty, value, signed }
     }
 
-    /// The same duty with another value.
     pub(crate) fn with_value(&self, node: &Node, value: Value) -> Sample {
         Sample { duty: self.duty, signed: required_by(node, &value), value: Some(value) }
     }
 
-    /// The value of a kind that is agreed on.
     pub(crate) fn value(&self) -> &Value {
         self.value.as_ref().expect("the kind is agreed on")
     }
@@ -229,7 +219,6 @@ fn index_of(key: &GroupKey) -> ValidatorIndex {
     validator_index(key.0.0[0])
 }
 
-/// What a value has the validators sign.
 fn required_by(node: &Node, value: &Value) -> Vec<(GroupKey, Signed)> {
     let proof = |key: &GroupKey, selection: Signed| group_sign(key, selection.signing_root(&node.spec));
     match &value.content {

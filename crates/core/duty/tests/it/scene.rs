@@ -20,12 +20,9 @@ use sim::world::{Settings, leader};
 use crate::node::{Node, Outputs, said, settings, spec};
 use crate::samples::{Sample, due_ms, prerequisites};
 
-/// The component that responds to an output of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Responder {
-    /// The beacon node, for a request for a value.
     Values,
-    /// The beacon node, for a query about a block.
     Blocks,
     Ledger,
     Workers,
@@ -51,7 +48,6 @@ pub(crate) struct Scene {
     pub(crate) beacon: Beacon,
     /// What the engine has put out, but for that which waits.
     pub(crate) log: Outputs,
-    /// The outputs that are waiting for a held-back responder.
     pub(crate) waiting: Outputs,
     held_back: BTreeSet<Responder>,
 }
@@ -94,7 +90,6 @@ impl Scene {
         (epoch..epoch + 3).for_each(|epoch| self.with(|node| node.resolve(epoch)));
     }
 
-    /// Runs `action` on the node, and responds to all the outputs that follow from it.
     pub(crate) fn with(&mut self, action: impl FnOnce(&mut Node) -> Outputs) {
         let outputs = action(&mut self.node);
         self.waiting.0.extend(outputs.0);
@@ -169,7 +164,6 @@ impl Scene {
         self.wake_through(self.node.now.plus_ms(ms));
     }
 
-    /// The peers complete what the sample's duty builds on.
     pub(crate) fn prepare_for(&mut self, sample: &Sample) {
         for kind in prerequisites(sample.duty.kind) {
             self.fulfil(&Sample::new(&self.node, sample.duty.slot.0, *kind));
@@ -184,7 +178,6 @@ impl Scene {
         }
     }
 
-    /// A peer sends its COMMIT for the value.
     pub(crate) fn commits(&mut self, peer: u8, duty: Duty, value: &Value) {
         self.with(|node| node.receive(duty, said(Kind::Commit, peer, 1, Some(value.hash)), &[value]));
     }
@@ -217,7 +210,6 @@ impl Scene {
         }
     }
 
-    /// Has the validator client sign the sample, with one request for each assignment.
     pub(crate) fn client_signs(&mut self, sample: &Sample) {
         for (key, signed) in &sample.signed {
             let signature = self.node.partial(0, key, signed.clone()).signature;
@@ -225,7 +217,6 @@ impl Scene {
         }
     }
 
-    /// The validator client hands in a signature in the way that its kind has.
     pub(crate) fn client_hands_in(&mut self, slot: Slot, signed: &Signed, signature: SignatureBytes) {
         let submission = match signed.clone() {
             Signed::Randao { .. } => {
@@ -298,12 +289,10 @@ impl Scene {
         self.step(Input::WatermarkReply { from: PeerIndex(peer), reply });
     }
 
-    /// All that the engine has put out.
     pub(crate) fn outputs(&self) -> impl Iterator<Item = &Output> {
         self.log.0.iter().chain(&self.waiting.0)
     }
 
-    /// The values for which the node has sent that kind of message.
     pub(crate) fn said(&self, duty: Duty, kind: Kind) -> Vec<Hash> {
         self.log.said(duty).into_iter().filter_map(|(said, value)| value.filter(|_| said == kind)).collect()
     }
@@ -315,7 +304,6 @@ impl Scene {
         })
     }
 
-    /// Returns how many permit requests the ledger received for the duty.
     pub(crate) fn permits(&self, of: Duty) -> usize {
         self.outputs().filter(|output| matches!(output, Output::Permit { duty, .. } if *duty == of)).count()
     }
@@ -328,7 +316,6 @@ impl Scene {
             .any(|response| !matches!(response, ClientResponse::Refused(_) | ClientResponse::Received(_)))
     }
 
-    /// How many own partial signatures for the duty have left the node.
     pub(crate) fn sent(&self, of: Duty) -> usize {
         self.log.sent().iter().filter(|set| set.duty == of).map(|set| set.partials.len()).sum()
     }

@@ -51,7 +51,6 @@ fn report(scene: &mut Scene, peers: &[u8], duplicate: Option<InstanceId>) {
     }
 }
 
-/// Every validator has voted in the epoch.
 fn votes_of(epoch: u64) -> Watermarks {
     let vote = Some(AttestationEpochs { source: Epoch(epoch - 1), target: Epoch(epoch) });
     keys(16).map(|key| (key, Watermark { vote, block: None })).collect()
@@ -65,7 +64,6 @@ fn signs(scene: &mut Scene, kind: DutyKind) -> bool {
     scene.sent(sample.duty) > 0
 }
 
-/// Whether the node's latest query to the peer requests its watermarks.
 fn requests(scene: &Scene, peer: u8) -> bool {
     let latest = scene.log.0.iter().rev().find_map(|output| match output {
         Output::WatermarkQuery { to, query } if to.0 == peer => Some(query.wants_watermarks),

@@ -22,7 +22,6 @@ fn selection(duty: &AttesterDuty) -> Signed {
     Signed::CommitteeSelection { slot: duty.slot, validator: duty.validator_index }
 }
 
-/// The peers' clients prove that the validator is selected.
 fn prove(node: &mut Node, duty: &AttesterDuty) -> Outputs {
     node.completed(of_kind(duty.slot.0, DutyKind::PrepareAggregator), GroupKey(duty.pubkey), &selection(duty))
 }

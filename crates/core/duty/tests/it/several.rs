@@ -28,12 +28,10 @@ pub(crate) fn each_with(roles: &[Role]) -> Settings {
     }
 }
 
-/// Changes the beacon node at that position of every node.
 pub(crate) fn change_all(world: &mut World, position: usize, change: impl Fn(&mut Beacon)) {
     world.nodes.iter_mut().for_each(|node| change(node.beacon_at_mut(position)));
 }
 
-/// Gives it a fault at the end of the slot.
 pub(crate) fn break_after(world: &mut World, slot: u64, position: usize, fault: EndpointFault) {
     world.run_until(world.at(slot, 11_000));
     (0..4).for_each(|node| assert!(world.break_endpoint(node, position, fault)));
@@ -63,7 +61,6 @@ pub(crate) fn conditions(world: &World, position: u8) -> Vec<Condition> {
     world.nodes[0].events.iter().filter_map(condition).collect()
 }
 
-/// Why the node has missed the attestation of the slot.
 pub(crate) fn missed(world: &World, node: usize, slot: u64) -> Option<Reason> {
     world.nodes[node].events.iter().find_map(|(_, event)| match event {
         EngineEvent::Over(report) if report.duty == attesting(slot) => report.missed,

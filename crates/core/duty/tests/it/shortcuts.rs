@@ -34,7 +34,6 @@ fn nearly_the_vote(data: AttestationData) -> Vec<AttestationData> {
     changed.into()
 }
 
-/// The same with one signed field changed, for each of them.
 fn nearly(node: &Node, signed: &Signed) -> Vec<Signed> {
     let next = |slot: Slot| Slot(slot.0 + 1);
     match signed.clone() {

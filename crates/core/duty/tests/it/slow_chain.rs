@@ -7,7 +7,6 @@ use sim::world::{Settings, World, attesting};
 
 use crate::node::Node;
 
-/// Asserts that every attestation of these slots is published.
 fn assert_attests_like_a_solo_validator(world: &World, slots: std::ops::Range<u64>) {
     for (duty, assignment) in world.expected(slots) {
         let is_done = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_none());

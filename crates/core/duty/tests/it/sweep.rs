@@ -6,13 +6,11 @@ use sim::world::fake::Random;
 use sim::world::lies::Lie;
 use sim::world::{Disk, Settings, World};
 
-/// The slot in which everything is repaired.
 const REPAIRED: u64 = 9;
 
 /// The first slot of the epoch after that.
 const NEXT_EPOCH: u64 = 16;
 
-/// A fault, or its end.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Crash,

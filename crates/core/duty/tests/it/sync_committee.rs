@@ -21,7 +21,6 @@ fn contributing(slot: u64) -> Duty {
     of_kind(slot, DutyKind::SyncContribution)
 }
 
-/// Returns why a node missed the duty, for each assignment.
 fn missed(world: &World, node: usize, duty: Duty) -> Vec<Reason> {
     let report = |(_, event): &(_, EngineEvent)| match event {
         EngineEvent::Over(report) if report.duty == duty => report.missed,

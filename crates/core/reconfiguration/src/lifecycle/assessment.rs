@@ -42,7 +42,6 @@ pub enum PeerLock {
 /// warn of the mismatch. A brief mismatch is normal, because nodes load a new lock at different times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Comparison {
-    /// How the peer's cluster lock relates to this node's.
     pub(super) lock: PeerLock,
     /// For how many slots the compared peer has been running a different cluster lock from this node.
     pub(super) differing_slots: u64,
@@ -144,7 +143,6 @@ impl RestoredShares {
 /// What this node knows about one operator's key shares for the current lock: whether they work, and whether they are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
-    /// How the cluster lock that this operator's node uses compares with the local node's lock.
     pub(super) lock: PeerLock,
     /// Whether this operator's node reports that it has a backup of all the key shares that it currently uses.
     pub(super) has_backup: bool,

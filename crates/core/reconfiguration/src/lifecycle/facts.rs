@@ -18,7 +18,6 @@ use crate::share_bundle::{Generation, Label, RecoveryKeys};
 pub struct Facts<'a> {
     /// The time since the chain's genesis.
     pub now: Time,
-    /// The current time in Unix seconds.
     pub unix_s: u64,
     /// The state of the node's data directory when it was last read.
     pub disk: &'a Disk,
@@ -34,7 +33,6 @@ pub struct Facts<'a> {
     pub proposals: &'a BTreeSet<eth::Slot>,
     /// How many validators attest in each slot whose duties are known. Only needed while `disk.needs_restart` is set.
     pub attestations: &'a BTreeMap<eth::Slot, usize>,
-    /// The state of the duty engine's brake.
     pub brake: &'a BrakeRecord,
     /// If a completed cluster change has removed this node's operator: the last epoch in which this node may sign before it leaves the
     /// cluster.
@@ -53,10 +51,8 @@ pub struct OwnLock {
     pub threshold: u64,
 }
 
-/// The next cluster lock, which the node has yet to switch to.
 #[derive(Clone, Debug)]
 pub struct Next {
-    /// The cluster lock that will replace the one that the node is running.
     pub lock: OwnLock,
     /// The last epoch in which the current key shares may sign. The next cluster lock's shares sign from the following epoch. `None` if
     /// that lock only adds validators, so that the current shares stay valid.
@@ -102,7 +98,6 @@ pub struct Disk {
     /// The cluster may have reshared since the backup was made. Peers then store this node's newer key shares in encrypted form, and the
     /// recovery key decrypts them. The key is deleted once the restore is complete and the node's cluster lock is known to be current.
     pub has_secret: bool,
-    /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
     /// The header of each share bundle on disk, which names the bundle's owner and cluster lock.
     ///
@@ -126,7 +121,6 @@ pub struct Disk {
 /// What we know about an operator's node. Most fields are reported by that node itself, and are not verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operator {
-    /// Whether the operator's node is connected to the local node.
     pub is_connected: bool,
     /// Normally `None`. If the operator's node announces a different set of key shares from the local node's, this is a short hash that
     /// identifies the announced set. A set comprises the public shares of all operators, so all nodes of a cluster normally announce the
@@ -146,7 +140,6 @@ pub struct Operator {
     /// The node reports the promise as soon as it learns of the epoch, which can be before its slashing DB has stored that epoch. So the
     /// report does not prove that the promise is enforced yet.
     pub has_promised: bool,
-    /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,
     /// Whether the operator's node reports that it is currently unable to perform validator duties.
     pub is_unable: bool,

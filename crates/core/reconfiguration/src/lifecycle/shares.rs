@@ -81,7 +81,6 @@ pub enum Fix {
 /// its peers' cluster locks. This is the input to [`SharesState::assess`].
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
-    /// The progress of a cluster change on this node.
     pub phase: Phase,
     /// The last epoch in which the slashing DB lets the current key shares sign, or `None` if it stores no such limit. A key ceremony sets
     /// this limit, as the node's *promise* to stop signing before new shares take over.
@@ -93,7 +92,6 @@ pub struct SharesFacts<'a> {
     /// The operators' signed reports that a cluster lock was replaced by a newer one. Enough matching reports prove the replacement.
     /// Reports are kept both for this node's current cluster lock and for the ones it used before.
     pub proofs: &'a ReplacementProofs,
-    /// For each peer, how its cluster lock compares with this node's.
     pub peers: &'a BTreeMap<PeerIndex, PeerLock>,
 }
 

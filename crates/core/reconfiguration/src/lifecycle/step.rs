@@ -90,7 +90,6 @@ pub enum KeyAction {
     /// The `Root` is the hash of the cluster lock that the shares belong to. The strings are the public keys to encrypt to. Each matching
     /// secret key is in one of this node's backups, so a node restored from such a backup can decrypt the bundle.
     Seal(Root, Vec<String>),
-    /// Delete the key shares that a resharing has replaced, and that the node has kept as a fallback.
     DeleteOldShares,
     /// Delete the secret recovery key that a restore from backup put on this machine, now that the restore is complete.
     ///

@@ -33,7 +33,6 @@ struct Node {
 }
 
 impl Node {
-    /// All peers are connected, and run the node's lock.
     fn new(markers: Markers) -> Node {
         let genesis = Genesis {
             genesis_time: 0,

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// verify those statements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
-    /// The lock's hash.
     pub hash: Root,
     /// A hash of the public keys of the first validator's key shares ([`Lock::shares_hash`]). It identifies the shares of all validators in
     /// the lock, because they change together.
@@ -28,7 +27,6 @@ impl LockSummary {
         LockSummary { hash: lock.lock_hash, shares: lock.shares_hash(), nodes }
     }
 
-    /// Returns the node's position among the lock's operators.
     pub fn position(&self, node: &NodePublicKey) -> Option<PeerIndex> {
         let mut positions = (0..=u8::MAX).zip(&self.nodes);
         let (position, _) = positions.find(|(_, known)| *known == node)?;

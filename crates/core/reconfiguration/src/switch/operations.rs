@@ -49,7 +49,6 @@ pub enum Operation {
     },
     /// Record on disk that the node has begun to switch to the next cluster lock. After a crash, it must finish the switch before it runs.
     MarkSwitching,
-    /// Copy the old lock to the archive of previous locks.
     ArchiveLock,
     /// Mark the node as restored, because its key shares were recovered from a backup or a peer. Another machine may have signed with them.
     /// So before the node signs, it runs the doppelganger check, and asks its peers whether the slashing DB is missing signatures.
@@ -71,7 +70,6 @@ pub enum Operation {
     KeepRemovedShares(Epoch),
     /// Move the other keystores that the new cluster lock does not use to the archive.
     ArchiveKeystores,
-    /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
     /// Delete the selection proofs and partial exit signatures that were made with the old key shares. Then move the exit signatures made
     /// with the new shares from the staging directory into the node's exits directory.
@@ -91,7 +89,6 @@ pub enum Operation {
     /// - Replace the peers' addresses with the new ones.
     /// - Delete the cluster changes that were suggested under the old lock.
     CarryOverFiles,
-    /// Replace the current cluster lock with the next one.
     ReplaceLock,
     /// Delete the staging directory of the new cluster lock, whose files are now installed. This is the last operation.
     RemoveNext,

@@ -34,7 +34,6 @@ impl Scene {
         Scene { lock, keys, pools }
     }
 
-    /// Creates a suggestion and propagates it to all nodes.
     pub(crate) fn suggest(&mut self, author: usize, content: Content) -> Id {
         let id = self.pools[author].suggest(content, NOW, USUAL_LIFETIME_S).expect("it is possible").id();
         self.spread();
@@ -61,7 +60,6 @@ impl Scene {
         }
     }
 
-    /// Signs a message as `operator`, bypassing that operator's suggestion pool.
     pub(crate) fn signed(&self, operator: u8, body: Body) -> SignedMessage {
         SignedMessage::sign(self.lock.lock_hash, PeerIndex(operator), body, &self.keys[usize::from(operator)])
     }

@@ -22,7 +22,6 @@ const IN_MESSAGE: u32 = 2;
 /// this many operators.
 const MAX_SIGNATURES: usize = 256;
 
-/// Encodes a request for a peer to endorse (sign) an announcement.
 pub(super) fn request(topic: Topic, announcement: &[u8]) -> Vec<u8> {
     envelope(topic, IN_REQUEST, announcement)
 }

@@ -18,7 +18,6 @@ pub enum Channel {
     Endorsement = 2,
     /// A peer's broadcast message, with all operators' signatures on it, which show that everyone received the same content.
     Announcement = 3,
-    /// A dealer's secret shares for this node.
     Shares = 4,
     /// The partial signatures that a peer made with its new key shares.
     Signatures = 5,
@@ -69,7 +68,6 @@ pub struct IncomingMessage {
     pub from: PeerIndex,
     /// The message's type, which determines how `bytes` is decoded.
     pub channel: Channel,
-    /// The encoded message.
     pub bytes: Vec<u8>,
     /// Identifies the request, if the peer is waiting for a response. The ID is invalid after this node restarts.
     pub request_id: Option<RequestId>,

@@ -10,7 +10,6 @@ use crate::charon::Timestamp;
 /// Reports a node's current step in the ceremony. A node sends one to each peer ten times a second.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncReport {
-    /// When the report was sent.
     #[prost(message, optional, tag = "1")]
     pub timestamp: Option<Timestamp>,
     /// The sender's signature over the definition hash, made with its node key.
@@ -19,7 +18,6 @@ pub struct SyncReport {
     /// Whether the sender has finished the key ceremony and is about to disconnect.
     #[prost(bool, tag = "3")]
     pub shutdown: bool,
-    /// The sender's protocol version.
     #[prost(string, tag = "4")]
     pub version: String,
     /// A counter of how far the sending node has progressed through the key ceremony. It may be lower than before if the sender has
@@ -92,7 +90,6 @@ pub(super) struct FrostKeys {
     pub(super) share: Vec<u8>,
 }
 
-/// A node's signature over the cluster lock's hash.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct NodeSignature {
     #[prost(bytes = "vec", tag = "1")]

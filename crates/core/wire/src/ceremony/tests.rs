@@ -32,7 +32,6 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     [vec![number << 3 | 2], length, bytes.to_vec()].concat()
 }
 
-/// The message that an output sends.
 fn sent(codec: &Codec, output: &Output) -> Vec<u8> {
     let outgoing = codec.outgoing(output).expect("it is for a peer");
     let message = outgoing.bytes.to_vec();
@@ -40,7 +39,6 @@ fn sent(codec: &Codec, output: &Output) -> Vec<u8> {
     message
 }
 
-/// What the peer decodes.
 fn decoded(channel: Channel, bytes: Vec<u8>) -> Result<Input, Reject> {
     codec(PEER).input(&IncomingMessage { from: ME, channel, bytes, request_id: None })
 }

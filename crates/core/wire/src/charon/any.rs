@@ -10,7 +10,6 @@ pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.U
 pub(crate) const PRIORITY_RESULT: &str = "type.googleapis.com/core.corepb.v1.PriorityResult";
 pub(crate) const STRING_VALUE: &str = "type.googleapis.com/google.protobuf.Value";
 
-/// Wraps an encoded message in an `Any` with the given type URL.
 pub(crate) fn encode(type_url: &str, message: &[u8]) -> Vec<u8> {
     let mut any = Vec::with_capacity(message.len() + type_url.len() + 16);
     put_bytes(1, type_url.as_bytes(), &mut any);

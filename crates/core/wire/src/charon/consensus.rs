@@ -52,7 +52,6 @@ pub fn encode(message: &ConsensusMessage) -> Vec<u8> {
     envelope(&message.wire, justification, type_of(duty.kind), values.iter().map(|value| &value.bytes[..]))
 }
 
-/// Returns the protobuf type URL of the consensus values for this kind of duty.
 const fn type_of(kind: DutyKind) -> &'static str {
     match kind {
         DutyKind::InfoSync => PRIORITY_RESULT,
@@ -127,7 +126,6 @@ impl Codec {
         Ok((duty, message))
     }
 
-    /// Decodes a signed consensus message and verifies its signature.
     fn verify_message(&self, signed: &[u8]) -> Result<(Duty, Message), Reject> {
         limits::signed(signed.len())?;
         let mut decoded = proto::QbftMessage::decode(signed)?;
@@ -205,7 +203,6 @@ fn hash_of_field(bytes: &[u8]) -> Option<Hash> {
     bytes.try_into().ok().map(Hash).filter(|hash| hash.0 != [0; 32])
 }
 
-/// Returns the value hashes that a message and its justification refer to.
 fn named(message: &Message) -> impl Iterator<Item = Hash> {
     let messages = std::iter::once(message).chain(&message.justification);
     messages.flat_map(|message| [message.value, message.prepared_value]).flatten()

@@ -64,7 +64,7 @@ impl Codec {
         write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
     }
 
-    /// Decodes a set of partial signatures that the peer `from` sent in the encoding of Charon, Obol's distributed validator client.
+    /// Decodes a set of partial signatures that the peer `from` sent in the encoding of Charon.
     ///
     /// Unlike `partial_set`, this refuses any block signature that comes with only the block's root. Charon's protocol requires the whole
     /// block. The root-only form exists just for this node's own recordings.

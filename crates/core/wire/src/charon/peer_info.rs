@@ -8,13 +8,11 @@ use prost::Message as _;
 use super::proto;
 use crate::reject::Reject;
 
-/// Information that a peer sends about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
     /// The Charon version whose protocols the peer speaks, such as `v1.10.0`. Phalanx nodes report a Charon version here too, and their own
     /// in `release`.
     pub version: String,
-    /// The hash of the cluster lock that the peer is running with.
     pub lock_hash: Vec<u8>,
     /// The peer's clock when it sent the message, in Unix nanoseconds.
     pub sent_at_ns: i64,
@@ -22,11 +20,9 @@ pub struct PeerInfo {
     pub git_hash: String,
     /// When the peer started, in Unix nanoseconds.
     pub started_at_ns: i64,
-    /// Whether the peer uses blocks from builders.
     pub builder_api: bool,
     /// Whether the peer copied its `builder_api` setting from the other nodes, because its operator has not set it.
     pub follows_on_builders: bool,
-    /// The name that the operator has given the peer.
     pub nickname: String,
     /// The name of the peer's client software. Empty means Charon.
     pub client: String,
@@ -209,7 +205,6 @@ pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(TEXT).collect()
 }
 
-/// Converts Unix nanoseconds to a protobuf timestamp.
 pub fn timestamp(unix_ns: i64) -> proto::Timestamp {
     let nanos = i32::try_from(unix_ns.rem_euclid(NS)).expect("less than a second");
     proto::Timestamp { seconds: unix_ns.div_euclid(NS), nanos }

@@ -134,7 +134,6 @@ impl Codec {
         Ok(Value { hash: Hash(hash_bytes(received)), content, bytes: received.into() })
     }
 
-    /// Returns the index of the peer that the priority message claims as its sender.
     fn signer(&self, preferences: &PeerPriorities) -> Result<PeerIndex, Reject> {
         let claims = |key: &NodePublicKey| peer_id(key) == preferences.peer_id;
         let index = self.peers.iter().position(claims).and_then(|index| u8::try_from(index).ok());

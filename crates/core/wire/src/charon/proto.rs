@@ -40,18 +40,16 @@ pub(crate) struct PeerInformation {
     /// add.
     #[prost(bool, optional, tag = "1000")]
     pub(crate) is_able: Option<bool>,
-    /// The sender's Phalanx release, such as `0.8.0`. It cannot go in `version`, because peers that run Obol's Charon client read that
-    /// field as a Charon version, such as `v1.11`.
+    /// The sender's Phalanx release, such as `0.8.0`. It cannot go in `version`, because peers that run Charon read that field as a Charon
+    /// version, such as `v1.11`.
     #[prost(string, tag = "1001")]
     pub(crate) release: String,
-    /// Whether the node has a backup of all its key shares for its current lock.
     #[prost(bool, optional, tag = "1002")]
     pub(crate) has_backup: Option<bool>,
     /// The hash of the new cluster lock that the sender will switch to after a cluster change. Empty if no switch is pending. `None` if the
     /// sender's software does not report this.
     #[prost(bytes = "vec", optional, tag = "1003")]
     pub(crate) next_lock_hash: Option<Vec<u8>>,
-    /// The epoch of the last fork in the schedule that the node follows.
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
     /// One entry for each peer that the sender can reach only through a single relaying cluster node. The entry is the operator index of
@@ -91,7 +89,6 @@ pub(crate) struct PeerInformation {
     pub(crate) moves_validators: bool,
 }
 
-/// The slot and the type of a duty.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Duty {
     #[prost(uint64, tag = "1")]
@@ -121,7 +118,6 @@ pub(crate) struct QbftMessage {
     pub(crate) prepared_value_hash: Vec<u8>,
 }
 
-/// One validator's partial signature.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PartialSignature {
     /// The signed object together with the signature. The encoding depends on the duty.
@@ -155,7 +151,6 @@ pub(crate) struct PeerPriorities {
     /// The sender's libp2p peer id, in base58.
     #[prost(string, tag = "3")]
     pub(crate) peer_id: String,
-    /// The node key's signature over all the other fields.
     #[prost(bytes = "vec", tag = "4")]
     pub(crate) signature: Vec<u8>,
 }

@@ -84,7 +84,6 @@ pub(crate) fn fork_of_block(number: u64) -> Result<Fork, Reject> {
     Ok(fork(number)?.supported().map_err(DecodeError::from)?)
 }
 
-/// Converts a fork number from the wire to a `Fork`.
 fn fork(number: u64) -> Result<Fork, Reject> {
     Ok(Fork::try_from(number)?)
 }

@@ -12,7 +12,6 @@ const EXTENSION: usize = 4096;
 /// A cursor that reads the fields of a message in Phalanx's own binary encoding (docs/protocol/fast-wire.md), in order and without copying.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
-    /// The message's name in errors.
     name: &'static str,
 }
 
@@ -39,7 +38,6 @@ impl<'a> Reader<'a> {
         decode_varint(&mut self.rest).map_err(|_| self.malformed())
     }
 
-    /// Reads a varint that is used as a length or a count.
     pub(super) fn count(&mut self) -> Result<usize, Reject> {
         usize::try_from(self.number()?).map_err(|_| self.malformed())
     }
@@ -89,7 +87,6 @@ pub(super) fn put_optional(number: Option<u64>, out: &mut Vec<u8>) {
     put_number(number.map_or(0, |number| number.saturating_add(1)), out);
 }
 
-/// Writes a length-prefixed byte string.
 pub(super) fn put_sized(bytes: &[u8], out: &mut Vec<u8>) {
     put_number(bytes.len() as u64, out);
     out.extend_from_slice(bytes);

@@ -4,13 +4,11 @@ use eth::{Container as _, SignedValidatorRegistration};
 
 use crate::reject::Reject;
 
-/// The SSZ size of one signed registration, in bytes.
 pub const BYTES: usize = 180;
 
 /// The maximum number of signed builder registrations in one message between nodes.
 pub const MAX_COUNT: usize = 1_000;
 
-/// The maximum size of a registrations message, in bytes.
 pub const MAX_BYTES: usize = MAX_COUNT * BYTES;
 
 /// Encodes registrations, one after the other.

@@ -150,7 +150,7 @@ pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Joi
 }
 
 /// Rejects a signed message whose committee or sync subcommittee index is out of range. The same limits apply to messages that arrive in
-/// the node's other wire format, that of Obol's Charon client.
+/// the node's other wire format, that of Charon.
 pub(super) fn check(preset: Preset, signed: &Signed) -> Result<(), Reject> {
     let subcommittee = match signed {
         Signed::Attestation { committee, .. } if committee.0 >= preset.committees_per_slot() => {

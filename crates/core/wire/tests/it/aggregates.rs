@@ -17,12 +17,10 @@ use crate::values::{received, set};
 const PRESET: Preset = Preset::Minimal;
 const SLOT: u64 = 33;
 
-/// The header: number of the fork, offset.
 fn header(fork: u64, offset: u32) -> Vec<u8> {
     [&fork.to_le_bytes()[..], &offset.to_le_bytes()].concat()
 }
 
-/// SSZ of [`aggregate`], field by field.
 fn attestation_ssz(preset: Preset) -> Vec<u8> {
     let (offset, committees): (u32, &[u8]) = match preset {
         Preset::Mainnet => (236, &[4, 0, 0, 0, 0, 0, 0, 0]),

@@ -16,7 +16,6 @@ const PRESET: Preset = Preset::Minimal;
 const PRESETS: [Preset; 2] = [Preset::Mainnet, Preset::Minimal];
 const SLOT: u64 = 33;
 
-/// SSZ of [`contribution`], field by field.
 fn ssz(preset: Preset, slot: u64, subcommittee: u64) -> Vec<u8> {
     let bits: &[u8] = match preset {
         Preset::Mainnet => &[0b0010_0001, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
@@ -25,7 +24,6 @@ fn ssz(preset: Preset, slot: u64, subcommittee: u64) -> Vec<u8> {
     [&slot.to_le_bytes()[..], &[1; 32], &subcommittee.to_le_bytes(), bits, &[7; 96]].concat()
 }
 
-/// JSON of [`contribution`] in the minimal preset.
 fn json(subcommittee: u64) -> String {
     let (root, signature) = (eth::Root([1; 32]), SignatureBytes([7; 96]));
     format!(
@@ -49,7 +47,6 @@ fn proof(preset: Preset) -> ContributionAndProof {
     ContributionAndProof::new(ValidatorIndex(77), contribution(preset, SLOT, 2), SignatureBytes([5; 96]))
 }
 
-/// SSZ of [`proof`] with a signature, field by field.
 fn signed_ssz(preset: Preset, subcommittee: u64) -> Vec<u8> {
     let contribution = ssz(preset, SLOT, subcommittee);
     [&77u64.to_le_bytes()[..], &contribution, &[5; 96], SIGNATURE.as_bytes()].concat()

@@ -16,13 +16,11 @@ fn codec() -> Codec {
     Codec::new(keys(4), Arc::new(spec()))
 }
 
-/// The bytes behind their length.
 pub(crate) fn sized(bytes: &[u8]) -> Vec<u8> {
     let mut buffer = unsigned_varint::encode::usize_buffer();
     [unsigned_varint::encode::usize(bytes.len(), &mut buffer), bytes].concat()
 }
 
-/// Checks that the message has these bytes, and that they decode to it.
 fn pin(message: &PeerMessage, bytes: &[u8]) {
     assert_eq!(encode_message(message), bytes);
     assert!(!is_vote(bytes));
@@ -34,7 +32,6 @@ fn rejection(bytes: &[u8]) -> Reject {
     codec().peer_message(bytes).expect_err("it is refused")
 }
 
-/// A ROUND_CHANGE that proves what its sender has prepared.
 fn round_change() -> ConsensusMessage {
     let value = attester_value(9);
     let draft = Draft {

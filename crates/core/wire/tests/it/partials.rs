@@ -28,7 +28,6 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<DecodedPartials, Reject> {
 
 pub(crate) const SIGNATURE: SignatureBytes = SignatureBytes([8; 96]);
 
-/// A set of one entry.
 pub(crate) fn single(kind: DutyKind, signed: Signed) -> PartialSet {
     let partial = Partial { share: share(2), signed, signature: SIGNATURE };
     PartialSet { duty: Duty::new(Slot(33), kind), partials: [(group_key(5), partial)].into() }

@@ -105,7 +105,6 @@ fn unknown_subcommittees_are_refused() {
     }
 }
 
-/// SSZ of a sync committee message, which begins with its slot.
 fn sync_message(slot: u64) -> Vec<u8> {
     [&slot.to_le_bytes()[..], &[1; 32], &77u64.to_le_bytes(), SIGNATURE.as_bytes()].concat()
 }

@@ -10,7 +10,6 @@ use serde_json::Value;
 use wire::charon::{self, Codec};
 use wire::{BindFault, Reject, ShareMap};
 
-/// A suite of the distributed validator specifications.
 fn suite(name: &str) -> Value {
     serde_json::from_slice(&test_inputs::dvspec_suite(name)).expect("the vectors are JSON")
 }

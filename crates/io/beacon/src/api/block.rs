@@ -14,7 +14,6 @@ pub struct Block {
 }
 
 impl Block {
-    /// Returns the block's slot.
     pub fn slot(&self) -> Slot {
         self.message.slot
     }
@@ -24,12 +23,10 @@ impl Block {
         self.message.state_root
     }
 
-    /// Returns the validator that proposed the block.
     pub fn proposer(&self) -> ValidatorIndex {
         self.message.proposer_index
     }
 
-    /// Returns the address that receives the block's fees.
     pub fn fee_recipient(&self) -> Address {
         match &self.message.body.payload {
             Payload::Inside { execution_payload, .. } => execution_payload.fee_recipient,
@@ -39,7 +36,6 @@ impl Block {
         }
     }
 
-    /// Returns the number of blobs in the block.
     pub fn blobs(&self) -> usize {
         match &self.message.body.payload {
             Payload::Inside { blob_kzg_commitments, .. } => blob_kzg_commitments.len(),
@@ -72,7 +68,6 @@ impl Block {
         votes.reduce(either).unwrap_or_default()
     }
 
-    /// Returns the validators whose voluntary exits the block includes.
     pub fn exits(&self) -> impl Iterator<Item = ValidatorIndex> + '_ {
         self.message.body.voluntary_exits.iter().map(|exit| exit.message.validator_index)
     }
@@ -82,18 +77,14 @@ impl Block {
         bits(&self.message.body.sync_aggregate.sync_committee_bits)
     }
 
-    /// Returns the attestations that the block includes.
     pub fn attestations(&self) -> &[Attestation] {
         &self.message.body.attestations
     }
 }
 
-/// An attestation committee.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Committee {
-    /// The committee's index within its slot.
     pub index: CommitteeIndex,
-    /// The slot in which the committee attests.
     pub slot: Slot,
     /// The committee's members, in the order of an attestation's aggregation bits.
     pub validators: Vec<ValidatorIndex>,
@@ -111,17 +102,14 @@ pub struct Attestation {
 }
 
 impl Attestation {
-    /// The slot that was attested.
     pub fn slot(&self) -> Slot {
         self.data.slot
     }
 
-    /// What the attesters vote for.
     pub fn data(&self) -> AttestationData {
         self.data
     }
 
-    /// The attesters' aggregate signature.
     pub fn signature(&self) -> SignatureBytes {
         self.signature
     }
@@ -146,7 +134,6 @@ impl Attestation {
         last.map_or(0, |last| 8 * last as u64 + u64::from(self.aggregation_bits[last].ilog2()))
     }
 
-    /// Returns one of the aggregation bits.
     pub fn has_vote(&self, position: u64) -> bool {
         position < self.member_count()
             && self.aggregation_bits[(position / 8) as usize] >> (position % 8) & 1 == 1
@@ -195,9 +182,7 @@ enum Payload {
 /// A Gloas execution payload bid, reduced to the fields that are needed to check duties.
 #[derive(Debug, Deserialize)]
 pub struct Bid {
-    /// The hash of the execution block that the bid's payload builds on.
     pub parent_block_hash: Hash32,
-    /// The execution block hash of the payload that the bid commits to.
     pub block_hash: Hash32,
     fee_recipient: Address,
     blob_kzg_commitments: Vec<IgnoredAny>,

@@ -1,16 +1,12 @@
 //! Content negotiation between the Beacon API's two encodings, JSON and SSZ.
 
-/// An encoding of the Beacon API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MediaType {
-    /// `application/json`.
     Json,
-    /// `application/octet-stream`.
     Ssz,
 }
 
 impl MediaType {
-    /// Returns the media type as it appears in `Content-Type` and `Accept` headers.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             MediaType::Json => "application/json",

@@ -8,7 +8,6 @@ use serde::{Deserialize, Deserializer};
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Signed")]
 pub struct BlockPayment {
-    /// The validator that proposed the block.
     pub proposer: ValidatorIndex,
     /// The part of the block that determines the proposer's payment. It holds the execution payload before Gloas, and the payload bid from
     /// Gloas on.
@@ -31,21 +30,16 @@ pub enum PaymentKind {
 pub struct Payload {
     /// The address that receives the priority fees. A builder usually sets its own address.
     pub fee_recipient: Address,
-    /// The hash of the parent execution block.
     pub parent_hash: Hash32,
-    /// The hash of this execution block.
     pub block_hash: Hash32,
     /// The encoded transactions. A builder usually pays the proposer in the last one.
     #[serde(deserialize_with = "transactions")]
     pub transactions: Vec<Vec<u8>>,
-    /// The withdrawals from the beacon chain that this payload pays out.
     pub withdrawals: Vec<Withdrawal>,
 }
 
-/// A withdrawal from the beacon chain to an execution address.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Withdrawal {
-    /// The address that receives the withdrawal.
     pub address: Address,
     /// The amount withdrawn, in Gwei.
     #[serde(deserialize_with = "quoted")]
@@ -55,11 +49,8 @@ pub struct Withdrawal {
 /// A Gloas execution payload bid, reduced to the fields that are needed to check payments.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Bid {
-    /// The address that the builder pays.
     pub fee_recipient: Address,
-    /// The hash of the execution block that the bid's payload builds on.
     pub parent_block_hash: Hash32,
-    /// The execution block hash of the payload that the bid commits to.
     pub block_hash: Hash32,
     /// The builder's index, or [`eth::containers::gloas::SELF_BUILD`] for a self-built payload.
     #[serde(deserialize_with = "quoted")]

@@ -8,11 +8,8 @@ use serde::{Deserialize, Serialize};
 /// A validator's record in the beacon state, with its status and balance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator {
-    /// The validator's index in the registry.
     pub index: ValidatorIndex,
-    /// The validator's public key on the chain.
     pub pubkey: PublicKeyBytes,
-    /// The validator's lifecycle status.
     pub status: ValidatorStatus,
     /// Balance in Gwei.
     pub balance: u64,
@@ -27,7 +24,6 @@ pub struct Validator {
 /// malformed field is `None`, and so is an epoch that is still `FAR_FUTURE_EPOCH`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Details {
-    /// The withdrawal credentials, which determine where the stake is withdrawn to.
     pub withdrawal_credentials: Option<Hash32>,
     /// The validator's effective balance, in Gwei.
     pub effective_balance: Option<u64>,
@@ -35,14 +31,11 @@ pub struct Details {
     pub eligibility_epoch: Option<Epoch>,
     /// The first epoch in which the validator is no longer active.
     pub exit_epoch: Option<Epoch>,
-    /// The epoch from which the validator's stake can be withdrawn.
     pub withdrawable_epoch: Option<Epoch>,
 }
 
-/// The status of a validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the names are the Beacon API's, explained in types/validator.yaml")]
 pub enum ValidatorStatus {
     PendingInitialized,
     PendingQueued,
@@ -56,7 +49,6 @@ pub enum ValidatorStatus {
 }
 
 impl ValidatorStatus {
-    /// Returns the status as the Beacon API spells it.
     pub fn name(self) -> &'static str {
         match self {
             Self::PendingInitialized => "pending_initialized",
@@ -71,12 +63,10 @@ impl ValidatorStatus {
         }
     }
 
-    /// Whether a validator with this status has attestation and block duties.
     pub fn is_active(self) -> bool {
         matches!(self, Self::ActiveOngoing | Self::ActiveExiting | Self::ActiveSlashed)
     }
 
-    /// Whether the status is one of the two slashed statuses.
     pub fn is_slashed(self) -> bool {
         matches!(self, Self::ActiveSlashed | Self::ExitedSlashed)
     }

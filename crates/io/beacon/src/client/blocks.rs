@@ -21,7 +21,6 @@ const KEPT_BUILDERS: usize = 128;
 /// An unsigned block from a beacon node, with the rewards that it is expected to pay.
 #[derive(Clone, Debug)]
 pub struct ProducedBlock {
-    /// The unsigned block.
     pub proposal: Proposal,
     /// The value of the block's execution payload, in Wei, if the beacon node reports it.
     pub payload_value_wei: Option<u128>,

@@ -44,17 +44,14 @@ impl Limits {
 /// A request with its time and size limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    /// The request's name in metric labels and errors.
     pub(crate) name: &'static str,
     pub(crate) method: Method,
-    /// The URL path and query string.
     pub(crate) path: String,
     /// A fallback form of the request, for endpoints that cannot handle this one.
     pub(crate) plainer_form: Option<PlainerForm>,
     pub(crate) accept: &'static str,
     pub(crate) body: Option<(MediaType, Bytes)>,
     pub(crate) fork: Option<Fork>,
-    /// Extra headers to send with the request.
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
@@ -181,7 +178,6 @@ impl Call {
         }
     }
 
-    /// Creates a query that is sent as a POST with a JSON body.
     pub(crate) fn post_json(
         config: &ClientConfig,
         name: &'static str,

@@ -22,7 +22,6 @@ pub struct ClientConfig {
     /// The expected chain configuration, if known. An endpoint is rejected if its constants or its fork schedule differ. Forks after the
     /// epoch `KnownChain::settled` may still change, so they are not compared.
     pub chain: Option<KnownChain>,
-    /// The timeout for a query to one endpoint.
     pub timeout: Duration,
     /// The timeout for one endpoint to produce a block, which may include querying builders.
     pub block_timeout: Duration,
@@ -47,7 +46,6 @@ pub struct ClientConfig {
     pub hedge_delay: Duration,
     /// How long to wait for the other endpoints' aggregates or sync contributions after the first one arrives.
     pub grace: Duration,
-    /// The timeout for the response headers of a forwarded request.
     pub forward_timeout: Duration,
     /// An event stream or a forwarded response is considered dead after this long without data.
     pub idle_timeout: Duration,

@@ -39,7 +39,6 @@ pub(crate) struct Endpoint {
     /// Whether the beacon node is known to be on the cluster's chain. If false, the next request first checks the beacon node's genesis and
     /// configuration. The flag is cleared whenever that check may be outdated, for example after a broken connection.
     pub(super) verified: AtomicBool,
-    /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
     pub(super) retrier: https::retries::Retrier,
     pub(super) gloas_routes: GloasRoutes,
@@ -107,7 +106,6 @@ impl Endpoint {
         })
     }
 
-    /// Returns the endpoint's name for logs and errors.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -224,7 +222,6 @@ impl Endpoint {
         self.raw.client().request(method, self.address(path))
     }
 
-    /// Returns the configured headers that are sent with every request.
     pub(crate) fn headers(&self) -> HeaderMap {
         self.headers.clone()
     }

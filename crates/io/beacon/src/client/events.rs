@@ -34,7 +34,6 @@ use crate::error::{EndpointFailure, Problem};
 /// topic.
 const LOGGED_TOPICS_MAX: usize = 64;
 
-/// An item of an [`Events`] stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventItem {
     /// A stream was opened, and the following events come from this endpoint.
@@ -42,11 +41,8 @@ pub enum EventItem {
         /// The endpoint, without credentials.
         endpoint: String,
     },
-    /// An event from the beacon node.
     Event {
-        /// The event's topic.
         name: String,
-        /// The event's data, as unparsed JSON.
         data: String,
     },
     /// An endpoint's stream broke or could not be opened. Events may be missing until the next `Connected`. If the endpoint rejected the

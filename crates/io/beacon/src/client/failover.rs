@@ -262,7 +262,6 @@ impl Client {
         })
     }
 
-    /// Requests the sync status, and remembers whether the endpoint is behind.
     async fn sync_status(&self, endpoint: &Endpoint) -> Result<Syncing, Problem> {
         let status = self
             .exchange(endpoint, &self.sync_status_call(), &|response| self.read_sync_status(response))

@@ -19,7 +19,6 @@ use crate::error::{EndpointFailure, Error, Problem};
 /// The body of a forwarded HTTP message, streamed in chunks.
 pub(crate) type ByteStream = BoxStream<'static, io::Result<Bytes>>;
 
-/// The body of a forwarded request.
 pub(crate) enum ForwardBody {
     /// The complete body, which may be empty. It can be sent to a second endpoint if the first one fails.
     Whole(Bytes),
@@ -27,9 +26,7 @@ pub(crate) enum ForwardBody {
     Stream(ByteStream),
 }
 
-/// A beacon node's response to a forwarded request.
 pub(crate) struct Forwarded {
-    /// The HTTP status of the beacon node's response.
     pub(crate) status: StatusCode,
     /// The response headers, without the hop-by-hop ones.
     pub(crate) headers: HeaderMap,

@@ -20,7 +20,6 @@ use super::{Client, read};
 use crate::api::MediaType;
 use crate::error::Problem;
 
-/// The timeout for each readiness probe.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a builder list response, in bytes. It leaves room for about 2,000 builders, because a beacon node may return all

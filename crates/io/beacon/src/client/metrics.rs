@@ -1,5 +1,4 @@
-//! Metrics of requests to beacon nodes. They have the same names as in Charon, Obol's distributed validator client, so that one Grafana
-//! dashboard works for both.
+//! Metrics of requests to beacon nodes. They have the same names as in Charon, so that one Grafana dashboard works for both.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;

@@ -9,7 +9,6 @@ use crate::error::{Error, Problem};
 /// The consensus and execution clients behind an endpoint, as the endpoint reports them.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ClientNames {
-    /// The consensus client, which is the beacon node itself.
     #[serde(rename = "beacon_node")]
     pub consensus: ClientName,
     /// The beacon node's execution client. The v1 route does not report it, and some beacon nodes report it only while it is reachable.
@@ -17,7 +16,6 @@ pub struct ClientNames {
     pub execution: Option<ClientName>,
 }
 
-/// The name and code of one consensus or execution client.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ClientName {
     /// The client's name, such as `Prysm`. From the v1 route, it is the whole version string, such as `teku/v25.12.0/linux-x86_64`.

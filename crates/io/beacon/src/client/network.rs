@@ -187,7 +187,6 @@ pub(super) fn read_spec(response: &ApiResponse, genesis: Genesis) -> Result<Spec
     Spec::from_api(&values, genesis).map_err(read::malformed)
 }
 
-/// Returns the current epoch according to the wall clock.
 fn present(spec: &Spec) -> Epoch {
     let since_genesis_ms = now_s().saturating_sub(spec.genesis.genesis_time).saturating_mul(1000);
     spec.epoch_of(Slot(since_genesis_ms / spec.slot_duration_ms))

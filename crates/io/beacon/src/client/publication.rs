@@ -27,7 +27,6 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// The interval for polling whether an endpoint has a block or a payload.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long this cluster node waits for a peer to publish a Gloas payload, if this node lacks the payload's blobs.
 ///
@@ -475,7 +474,6 @@ impl Client {
         gather(requests, timeout).await.contains(&Some(true))
     }
 
-    /// Queries whether this endpoint has the block or payload.
     async fn has_published(&self, endpoint: &Endpoint, published: Published) -> bool {
         #[derive(Deserialize)]
         struct Header {

@@ -25,10 +25,8 @@ pub struct PendingDeposit {
     pub slot: Slot,
 }
 
-/// A partial withdrawal that the owner has requested.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct PendingWithdrawal {
-    /// The validator to withdraw from.
     pub validator_index: ValidatorIndex,
     /// The amount in Gwei.
     #[serde(with = "eth::quoted_u64")]

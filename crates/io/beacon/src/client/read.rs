@@ -9,7 +9,6 @@ use super::call::ApiResponse;
 use crate::api::{Data, MediaType};
 use crate::error::Problem;
 
-/// Decodes a JSON response of any shape.
 pub(crate) fn json<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
     if media_type(response) == Some(MediaType::Ssz) {
         return Err(Problem::Malformed("expected JSON, got SSZ".to_owned()));
@@ -17,7 +16,6 @@ pub(crate) fn json<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Pro
     serde_json::from_slice(&response.body).map_err(|error| not_json(response, &error))
 }
 
-/// Decodes a JSON response and returns its `data` field.
 pub(crate) fn data<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
     json::<Data<T>>(response).map(|envelope| envelope.data)
 }
@@ -60,7 +58,6 @@ pub(crate) fn genesis(response: &ApiResponse) -> Result<Genesis, Problem> {
     data(response)
 }
 
-/// Parses the fork name in a response.
 pub(crate) fn fork(name: &str) -> Result<Fork, Problem> {
     name.parse().map_err(|error: UnknownFork| Problem::UnsupportedFork(error.to_string()))
 }

@@ -85,7 +85,6 @@ impl Client {
         }
     }
 
-    /// Updates the endpoint's health from the result of a request.
     pub(crate) fn update_health<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
         let problem = result.as_ref().err();
         let (before, may_be_another, state) = {

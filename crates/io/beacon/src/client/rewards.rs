@@ -31,23 +31,17 @@ const LARGEST_AMOUNT: i64 = 2_048_000_000_000;
 /// The maximum number of validators in one request for attestation rewards. Their indices take 400 KiB.
 const VALIDATORS_PER_POST: usize = 40_000;
 
-/// A handle for querying one beacon node for rewards.
 #[derive(Clone)]
 pub struct RewardSource {
     client: Client,
     endpoint: Arc<Endpoint>,
 }
 
-/// A block's position in the chain, and its proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct BlockPlace {
-    /// The block's slot.
     pub slot: Slot,
-    /// The block's proposer.
     pub proposer_index: ValidatorIndex,
-    /// The root of the parent block.
     pub parent_root: Root,
-    /// The root of the block's post-state.
     #[serde(default, deserialize_with = "root_if_valid")]
     pub state_root: Option<Root>,
 }
@@ -70,13 +64,11 @@ pub struct AttestationReward {
     pub inactivity: i64,
 }
 
-/// The attestation rewards of one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AttestationRewards {
     /// The reward for a perfect attestation, by effective balance in Gwei. Prysm lists only the balances that the validators have, up to 32
     /// ETH.
     pub ideal: BTreeMap<u64, AttestationReward>,
-    /// The reward that each validator actually received.
     pub paid: BTreeMap<ValidatorIndex, AttestationReward>,
 }
 
@@ -89,10 +81,6 @@ impl Client {
     }
 }
 
-#[allow(
-    clippy::missing_errors_doc,
-    reason = "each query fails if the beacon node gives no valid and verified answer"
-)]
 impl RewardSource {
     /// Returns the beacon node's index in the configured list, `ClientConfig::endpoints`.
     pub fn position(&self) -> usize {
@@ -128,7 +116,6 @@ impl RewardSource {
         Ok(checkpoints.finalized.epoch)
     }
 
-    /// Fetches the assigned proposer of each slot in a past epoch.
     pub async fn proposers(&self, epoch: Epoch) -> Result<BTreeMap<Slot, ValidatorIndex>, Error> {
         let path = format!("/eth/v1/validator/duties/proposer/{epoch}");
         let duties: Vec<ProposerDuty> =
@@ -136,7 +123,6 @@ impl RewardSource {
         Ok(duties.into_iter().map(|duty| (duty.slot, duty.validator_index)).collect())
     }
 
-    /// Fetches the members of an epoch's sync committee from the given state (a slot or `head`).
     pub async fn sync_committee(
         &self,
         state: impl Display,

@@ -12,10 +12,8 @@ use super::parts::query_in_parts;
 use crate::api::block::Block;
 use crate::error::Error;
 
-/// A block's header with its proposer's signature.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SignedHeader {
-    /// The header.
     pub message: BeaconBlockHeader,
     /// The signature, not verified.
     pub signature: SignatureBytes,

@@ -16,7 +16,6 @@ const SEARCHED_SLOTS: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum AtSlot<T> {
-    /// The slot has this block.
     Block(T),
     /// A later block proves that the slot is empty.
     Empty,
@@ -30,7 +29,6 @@ impl Client {
         self.outcome(slot, self.block_if_shown(slot).await).await
     }
 
-    /// Fetches the contents of the slot's block.
     pub async fn contents_at(&self, slot: Slot) -> AtSlot<Block> {
         self.outcome(slot, self.contents_if_shown(slot).await).await
     }

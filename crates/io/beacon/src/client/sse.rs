@@ -71,7 +71,6 @@ impl Parser {
     }
 }
 
-/// Parses all events from a stream that arrives in these chunks.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn read(pieces: &[&[u8]]) -> Result<VecDeque<Event>, TooLarge> {
     let mut parser = Parser::new(super::call::Limits::EVENT);

@@ -147,7 +147,6 @@ impl Client {
     }
 }
 
-/// A beacon node's response to a successful submission.
 pub(crate) struct Accepted {
     /// Whether the beacon node imported the object. False for status 202, which means that it broadcast the object, but already had it or
     /// did not accept it itself.

@@ -16,13 +16,9 @@ use crate::error::{Error, Problem};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
 pub enum Subscription {
-    /// A subscription for a validator's attestation duty.
     Attester {
-        /// The slot of the attestation.
         slot: Slot,
-        /// The attesting validator.
         validator_index: ValidatorIndex,
-        /// The index of the validator's committee.
         committee_index: CommitteeIndex,
         /// How many committees the slot has.
         #[serde(with = "eth::quoted_u64")]
@@ -34,15 +30,12 @@ pub enum Subscription {
     SyncMember {
         /// The first epoch after the committee's period.
         until_epoch: Epoch,
-        /// The validator that is a committee member.
         validator_index: ValidatorIndex,
-        /// The validator's positions in the sync committee.
         sync_committee_indices: Vec<SyncCommitteePosition>,
     },
 }
 
 impl Subscription {
-    /// Returns the validator that this subscription is for.
     pub fn validator(&self) -> ValidatorIndex {
         let (Self::Attester { validator_index, .. } | Self::SyncMember { validator_index, .. }) = self;
         *validator_index

@@ -32,7 +32,6 @@ pub(crate) struct ValidatorList<E> {
     rest: Map<String, Value>,
 }
 
-/// A query for validators of a state.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct ValidatorQuery {
     #[serde(skip)]
@@ -166,7 +165,6 @@ impl Client {
 }
 
 impl Client {
-    /// Fetches one validator's JSON, exactly as the beacon node sends it.
     pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Box<RawValue>, Error> {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
         self.first_response(self.get("validator", path, Limits::HEADER), read::json).await
@@ -193,7 +191,6 @@ fn may_concern_method(error: &Error) -> bool {
     matches!(error, Error::Failed { failures, .. } if failures.iter().any(refuses))
 }
 
-/// An entry of the response to a liveness query.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Liveness {
     pub(crate) index: ValidatorIndex,

@@ -230,11 +230,8 @@ fn before_gloas() -> ApiError {
     ApiError::new(503, "before_gloas", "this node does not perform Gloas duties")
 }
 
-/// A validator client's request for a block to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProposalRequest {
-    /// The block's slot.
     pub slot: Slot,
-    /// The RANDAO reveal, signed with this node's share.
     pub randao_reveal: SignatureBytes,
 }

@@ -26,7 +26,6 @@ pub(crate) struct Kind<T> {
     pub(crate) ssz: Option<Ssz<T>>,
 }
 
-/// How to decode a list's items from SSZ.
 pub(crate) struct Ssz<T> {
     /// A function that returns the SSZ size of one list element, such as an attestation, in bytes. It returns `None` if the elements vary
     /// in size.

@@ -16,7 +16,6 @@ pub(crate) struct Cached<T> {
     last: Mutex<Option<Last<T>>>,
 }
 
-/// Counters for a cache's hits and misses.
 #[derive(Clone, Default)]
 pub(crate) struct CacheUsage {
     pub(crate) hits: Counter,
@@ -29,12 +28,10 @@ struct Last<T> {
 }
 
 impl<T: Clone> Cached<T> {
-    /// Creates a cache that keeps a response for `age_max`.
     pub(crate) fn new(age_max: Duration) -> Cached<T> {
         Cached { age_max, stale_on_failure: false, usage: CacheUsage::default(), last: Mutex::default() }
     }
 
-    /// Records the cache's hits and misses in these counters.
     pub(crate) fn counted(self, usage: CacheUsage) -> Cached<T> {
         Cached { usage, ..self }
     }

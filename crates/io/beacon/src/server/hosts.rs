@@ -23,7 +23,6 @@ pub enum HostCheck {
     Browsers,
 }
 
-/// The error for a request that names a public host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this host name is not allowed: use the machine's IP address, localhost or another local name. A reverse proxy must send \

@@ -31,7 +31,6 @@ use crate::client::json_body;
 
 /// The maximum size of a request's line and headers, in bytes. Larger requests are rejected with 431.
 const HEADERS_SIZE_MAX: usize = 64 << 10;
-/// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 100;
 /// The delay after a failed accept, which happens when the open file limit is reached, for instance.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -198,13 +197,11 @@ const PLAIN_MAX: u64 = 64 << 10;
 /// Why a TLS connection was not accepted.
 #[derive(Debug, thiserror::Error)]
 enum HandshakeError {
-    /// The client closed the connection, or it broke.
     #[error("connection lost ({0})")]
     Broke(#[from] std::io::Error),
     /// The client does not speak TLS.
     #[error("the client is not using TLS; use https:// in the validator client's URL for this node")]
     Plain,
-    /// The handshake failed.
     #[error("{0}; check the certificates on both sides")]
     Handshake(std::io::Error),
 }

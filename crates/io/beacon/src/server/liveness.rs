@@ -54,7 +54,6 @@ pub(crate) async fn liveness<B: Backend>(
 }
 
 impl<B: Backend> App<B> {
-    /// Queries the beacon node for whether each validator in `indices` was live in `epoch`.
     async fn liveness_of(
         &self,
         epoch: Epoch,

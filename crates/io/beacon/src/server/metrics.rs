@@ -88,7 +88,6 @@ impl ServerMetrics {
         metrics
     }
 
-    /// Returns the cache hit and miss counters for one API endpoint.
     pub(crate) fn cache(&self, endpoint: &'static str) -> CacheUsage {
         let count = |family: &Family<Endpoint, Counter>| family.get_or_create_owned(&Endpoint { endpoint });
         CacheUsage { hits: count(&self.cache_hits), misses: count(&self.cache_misses) }

@@ -123,7 +123,6 @@ pub(crate) fn plain_id<'a>(text: &'a str, what: &str) -> Result<&'a str, ApiErro
     Ok(text)
 }
 
-/// The parameters in a request's query string.
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
@@ -132,7 +131,6 @@ impl Query {
         Query(pairs.map(|(name, value)| (name.into_owned(), value.into_owned())).collect())
     }
 
-    /// Parses a required query parameter.
     pub(crate) fn required<T>(&self, name: &str) -> Result<T, ApiError>
     where
         T: FromStr,
@@ -142,7 +140,6 @@ impl Query {
             .ok_or_else(|| ApiError::bad_request(format!("query parameter {name} is missing")))
     }
 
-    /// Parses an optional query parameter.
     pub(crate) fn optional<T>(&self, name: &str) -> Result<Option<T>, ApiError>
     where
         T: FromStr,

@@ -32,22 +32,18 @@ impl Shares {
         Shares { others: others.into_iter().collect(), ..self }
     }
 
-    /// Returns the group key of the validator that one of this node's share keys belongs to.
     pub(crate) fn group_of(&self, share: &ShareKey) -> Option<GroupKey> {
         self.groups.get(share).copied()
     }
 
-    /// This node's share key of a validator.
     pub fn share_of(&self, group: &GroupKey) -> Option<ShareKey> {
         self.shares.get(group).copied()
     }
 
-    /// How many validators the cluster has.
     pub(crate) fn len(&self) -> usize {
         self.shares.len()
     }
 
-    /// The cluster's validators.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &GroupKey> {
         self.shares.keys()
     }

@@ -18,7 +18,6 @@ const CERTIFICATE: &str = "the TLS certificate";
 const KEY: &str = "the TLS key";
 const AUTHORITY: &str = "the TLS client CA";
 
-/// The PEM files for TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
     /// The node's certificate, followed by any intermediate certificates.
@@ -53,20 +52,15 @@ pub enum TlsError {
     Read {
         /// A description of the file, such as "the TLS key".
         what: &'static str,
-        /// The file's path.
         path: PathBuf,
-        /// The operating system's error.
         cause: io::Error,
     },
     /// A TLS file, such as the certificate or the private key, was read, but its content is invalid.
     Unusable {
         /// A description of the file, such as "the TLS key".
         what: &'static str,
-        /// The file's path.
         path: PathBuf,
-        /// What is wrong with the file's content.
         why: String,
-        /// Advice for the operator on how to fix the file.
         help: &'static str,
     },
 }

@@ -52,11 +52,8 @@ pub(crate) struct Given {
     pub(crate) payload_votes: Vec<PayloadAttestationMessage>,
     pub(crate) preferences: Vec<SignedProposerPreferences>,
     pub(crate) builder_requests: Vec<SignedBuilderRequestAuth>,
-    /// The attestation data roots for which aggregates were requested.
     pub(crate) votes: Vec<Root>,
-    /// How many aggregator queries the backend has received.
     pub(crate) queries: usize,
-    /// The head that peers have, for each event stream that begins.
     pub(crate) peers_head: Option<beacon::api::HeadEvent>,
 }
 
@@ -253,14 +250,12 @@ impl Api {
         Api::start_for(client, config, shares, spec()).await
     }
 
-    /// A node with these shares, on this chain.
     pub(crate) async fn start_for(client: Client, config: ServerConfig, shares: Shares, spec: Spec) -> Api {
         Api::start_before(TestBackend::default(), client, config, shares, spec).await
     }
 }
 
 impl<B: Backend> Api<B> {
-    /// The validator API before this backend.
     pub(crate) async fn start_before(
         backend: B,
         client: Client,
@@ -283,7 +278,6 @@ impl<B: Backend> Api<B> {
         Api { address, backend, registry, http, serving, stop: stop.drop_guard() }
     }
 
-    /// Shuts down and waits for the end.
     pub(crate) async fn stop(self) {
         drop(self.stop);
         let ended = tokio::time::timeout(Duration::from_secs(20), self.serving).await;
@@ -298,7 +292,6 @@ impl<B: Backend> Api<B> {
         self.http.get(self.url(path)).send().await.expect("an answer")
     }
 
-    /// A POST with a content type and the header that names the fork.
     pub(crate) fn post(&self, path: &str, content_type: &str) -> reqwest::RequestBuilder {
         let request = self.http.post(self.url(path)).header("content-type", content_type);
         request.header("eth-consensus-version", "fulu")
@@ -321,7 +314,6 @@ pub(crate) fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-/// Returns the status and error body of a response that is expected to be a Beacon API error.
 pub(crate) async fn rejection(response: reqwest::Response) -> (u16, beacon::api::ErrorBody) {
     let status = response.status().as_u16();
     let text = response.text().await.expect("a body");

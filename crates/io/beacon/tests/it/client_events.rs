@@ -15,7 +15,6 @@ use futures::{StreamExt, stream};
 
 use crate::node::{Node, client, client_with, config, ranking};
 
-/// A stream that sends `chunks` and then ends, or stays open.
 pub(crate) fn streaming(chunks: &'static [&'static str], stays_open: bool) -> Router {
     let handler = move || async move {
         let sent =

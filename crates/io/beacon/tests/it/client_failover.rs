@@ -128,7 +128,6 @@ async fn the_error_for_an_html_page_names_its_content_type() {
     );
 }
 
-/// A node that would vote for that head in that slot.
 async fn voting(slot: u64, head: Root) -> Node {
     let text = format!(
         r#"{{"data":{{"slot":"{slot}","index":"0","beacon_block_root":"{head}","source":{{"epoch":"0","root":"{head}"}},"target":{{"epoch":"1","root":"{head}"}}}}}}"#

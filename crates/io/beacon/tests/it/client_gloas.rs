@@ -159,7 +159,6 @@ async fn a_blocks_builder_is_remembered_although_another_endpoint_has_built_sinc
     assert_eq!(published.headers["eth-builder-url"], BUILDER);
 }
 
-/// A client whose node takes blocks and has got the one of that payload.
 async fn after_the_block(node: &Node) -> beacon::Client {
     let client = client([node.url()]);
     let block = proposal_with_payload(Slot(9)).sign(SignatureBytes([3; 96]));

@@ -31,7 +31,6 @@ fn accept(_: Value) -> (StatusCode, Value) {
     (StatusCode::OK, json!({ "data": [], "dependent_root": eth::Root::ZERO, "execution_optimistic": false }))
 }
 
-/// The items of all requests that passed the proxy.
 fn passed(node: &Node, limit: usize) -> Vec<Value> {
     let bodies = node.requests().into_iter().filter(|request| request.body.len() <= limit);
     let bodies = bodies.map(|request| serde_json::from_slice::<Value>(&request.body).expect("JSON"));

@@ -158,7 +158,6 @@ impl Vero {
         self.exchange("POST", path, Some(body.to_string()), "").await
     }
 
-    /// A body in chunks, as Lodestar sends it.
     async fn post_in_chunks(&mut self, path: &str, body: Value) -> Value {
         let text = body.to_string();
         let (begin, rest) = text.split_at(text.len() / 2);

@@ -18,7 +18,6 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
 use url::Url;
 
-/// A request that the mock beacon node received.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceivedRequest {
     pub(crate) line: String,
@@ -72,7 +71,6 @@ impl Node {
         self.requests().into_iter().map(|request| request.line).collect()
     }
 
-    /// Returns how many genesis requests the mock has received.
     pub(crate) fn checks(&self) -> usize {
         let all = self.log.lock().expect("no panic while recording").len();
         all - self.requests().len()

@@ -8,7 +8,6 @@ use eth::{
     SyncCommitteeContribution, ValidatorIndex,
 };
 
-/// What every aggregate and contribution is signed with.
 pub(crate) const COMBINED: SignatureBytes = SignatureBytes([0x0c; 96]);
 
 /// A full block of Fulu, minimal preset.
@@ -19,7 +18,6 @@ pub(crate) fn proposal(slot: Slot) -> Proposal {
     Proposal::new(Fork::Fulu, &contents).expect("Fulu has such blocks")
 }
 
-/// A full block with this many blobs.
 pub(crate) fn proposal_with_blobs(slot: Slot, blobs: u8) -> Proposal {
     let mut contents = minimal::fulu::BlockContents::default();
     contents.block.slot = slot;
@@ -34,7 +32,6 @@ pub(crate) fn proposal_with_blobs(slot: Slot, blobs: u8) -> Proposal {
     Proposal::new(Fork::Fulu, &contents).expect("Fulu has such blocks")
 }
 
-/// A blinded block of Fulu, minimal preset.
 pub(crate) fn blinded_proposal(slot: Slot) -> Proposal {
     let block = minimal::electra::BlindedBeaconBlock { slot, ..Default::default() };
     Proposal::new(Fork::Fulu, &block).expect("Fulu has such blocks")
@@ -69,14 +66,12 @@ pub(crate) fn proposal_of_builder(slot: Slot) -> Proposal {
     Proposal::new(Fork::Gloas, &block).expect("Gloas has such blocks")
 }
 
-/// An aggregate of two voters.
 pub(crate) fn aggregate(slot: Slot, committee: CommitteeIndex) -> Attestation {
     let data = AttestationData { slot, ..Default::default() };
     Attestation::of_committee(Preset::Minimal, committee, &[true, false, true], data, COMBINED)
         .expect("a committee of the preset")
 }
 
-/// The same aggregate, signed by each of these aggregators.
 pub(crate) fn signed_aggregates(aggregators: &[u64]) -> Vec<SignedAggregateAndProof> {
     let sign = |aggregator: &u64| {
         let aggregate = aggregate(Slot(5), CommitteeIndex(1));
@@ -86,7 +81,6 @@ pub(crate) fn signed_aggregates(aggregators: &[u64]) -> Vec<SignedAggregateAndPr
     aggregators.iter().map(sign).collect()
 }
 
-/// A contribution of two members.
 pub(crate) fn contribution(
     slot: Slot,
     subcommittee: SubcommitteeIndex,

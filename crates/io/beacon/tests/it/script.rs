@@ -32,7 +32,6 @@ pub(crate) struct Validator {
 
 /// Attester duties hold as long as this root does.
 pub(crate) const DEPENDENT: Root = Root([0xde; 32]);
-/// The head of the chain.
 pub(crate) const HEAD: Root = Root([0x4e; 32]);
 
 /// What happens; the beacon node and the cluster behind the validator API both follow it.
@@ -51,7 +50,6 @@ struct Inner {
 }
 
 impl Script {
-    /// With validators that the client knows by these keys.
     pub(crate) fn of(validators: impl IntoIterator<Item = (ValidatorIndex, PublicKeyBytes)>) -> Script {
         let with_group = |(index, share): (ValidatorIndex, PublicKeyBytes)| {
             let mut group = share;
@@ -67,7 +65,6 @@ impl Script {
         Script { gate: Some(Arc::new(Barrier::new(queries))), ..self }
     }
 
-    /// The beacon node and the validator API.
     pub(crate) async fn start(&self, config: ServerConfig) -> (Node, Api<Script>) {
         let node = Node::start(self.chain()).await;
         let keys = self.validators.iter().map(|one| (GroupKey(one.group), ShareKey(one.share)));
@@ -187,7 +184,6 @@ impl Backend for Script {
     }
 }
 
-/// A block of Fulu, minimal preset.
 fn block(slot: Slot, blobs: usize) -> Proposal {
     let mut contents = BlockContents::default();
     contents.block.slot = slot;
@@ -202,7 +198,6 @@ fn block(slot: Slot, blobs: usize) -> Proposal {
     Proposal::new(Fork::Fulu, &contents).expect("Fulu has such blocks")
 }
 
-/// A dummy signature.
 pub(crate) fn signature(byte: u8) -> SignatureBytes {
     SignatureBytes([byte; 96])
 }

@@ -24,7 +24,6 @@ async fn requested(api: &Api, slot: u64, accept: &str) -> reqwest::Response {
     api.http.get(url).header("accept", accept).send().await.expect("an answer")
 }
 
-/// By hand, as the specification has it: an offset for each item, then the items.
 fn ssz(items: &[Vec<u8>]) -> Vec<u8> {
     let mut offsets = Vec::new();
     let mut bytes = Vec::new();

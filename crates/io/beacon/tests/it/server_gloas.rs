@@ -33,7 +33,6 @@ async fn api() -> (Node, Api) {
     api_with(Router::new()).await
 }
 
-/// A submission with the fork in its header.
 fn submission(api: &Api, path: &str, encoding: &str) -> reqwest::RequestBuilder {
     let request = api.http.post(api.url(path)).header("content-type", encoding);
     request.header("eth-consensus-version", "gloas")

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 
-/// A beacon node that knows every path.
 pub(crate) async fn agreeable() -> Node {
     let anything = any(|| async { axum::Json(json!({ "data": [] })) });
     let syncing = get(|| async {

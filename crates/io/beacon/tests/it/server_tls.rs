@@ -15,7 +15,6 @@ use crate::node::{Node, client};
 
 const VERSION: &str = "/eth/v1/node/version";
 
-/// An authority that signs certificates.
 pub(crate) struct Authority {
     pub(crate) certificate: Certificate,
     issuer: Issuer<'static, KeyPair>,
@@ -44,7 +43,6 @@ impl Authority {
         (params.signed_by(&key, &self.issuer).expect("a certificate"), key)
     }
 
-    /// A client that trusts this authority, and shows a certificate.
     pub(crate) fn client(&self, identity: Option<(String, String)>) -> reqwest::Client {
         let root = reqwest::Certificate::from_pem(self.certificate.pem().as_bytes()).expect("PEM");
         let mut builder = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(20));
@@ -57,7 +55,6 @@ impl Authority {
     }
 }
 
-/// A directory with the node's files.
 pub(crate) struct Files {
     folder: TempDir,
 }

@@ -20,7 +20,6 @@ use crate::script::Script;
 use expect::ReadResponse;
 use recording::Recorded;
 
-/// How many requests of each kind a recording has.
 type Counts = BTreeMap<&'static str, usize>;
 
 #[tokio::test]
@@ -128,7 +127,6 @@ async fn replayed(name: &str, expected: &str) {
     assert_eq!(counts, expected, "{name}");
 }
 
-/// The keys the client has, with the indices it uses.
 fn script_of(requests: &[Request]) -> Script {
     let mut seen = BTreeSet::new();
     let keys: Vec<_> = requests.iter().flat_map(expect::keys).filter(|key| seen.insert(*key)).collect();
@@ -140,7 +138,6 @@ fn script_of(requests: &[Request]) -> Script {
     Script::of(indices.into_iter().zip(keys))
 }
 
-/// A recorded request with its body made whole.
 struct Request<'a> {
     kind: &'static str,
     path: &'a str,
@@ -171,7 +168,6 @@ impl<'a> Request<'a> {
         serde_json::from_slice(&self.body).expect("a body in JSON")
     }
 
-    /// Items of the list in its body.
     fn items(&self) -> usize {
         serde_json::from_slice::<Vec<Value>>(&self.body).map_or(0, |items| items.len())
     }

@@ -1,7 +1,7 @@
 //! What it costs to get a small message from one host to the next: time, processor time, and how often a thread waits for
 //! another. The last two hardly depend on what else the machine does.
 
-#![allow(missing_docs, clippy::print_stdout)]
+#![allow(clippy::print_stdout)]
 
 #[allow(dead_code)]
 #[path = "../../tests/it/cluster.rs"]
@@ -78,14 +78,12 @@ async fn next(node: &mut Node) -> ConsensusMessage {
     .await
 }
 
-/// What all threads of this process have used.
 fn processor() -> Duration {
     let runs =
         threads("schedstat").into_iter().filter_map(|text| text.split(' ').next()?.parse::<u64>().ok());
     Duration::from_nanos(runs.sum())
 }
 
-/// How often they have waited.
 fn waits() -> u64 {
     let waits = threads("status").into_iter().filter_map(|text| {
         let line = text.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
@@ -94,7 +92,6 @@ fn waits() -> u64 {
     waits.sum()
 }
 
-/// A file of the kernel about each thread.
 fn threads(file: &str) -> Vec<String> {
     let tasks = fs::read_dir("/proc/self/task").expect("Linux tells it");
     tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join(file)).ok()).collect()

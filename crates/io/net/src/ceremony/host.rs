@@ -139,7 +139,6 @@ impl Host {
         self.0.peer_map.name(peer)
     }
 
-    /// The codec for this ceremony's messages.
     pub fn codec(&self) -> &Codec {
         &self.0.codec
     }
@@ -209,7 +208,6 @@ impl Host {
     }
 }
 
-/// The state shared by the ceremony's network tasks.
 struct TaskContext {
     config: Config,
     peer_map: Arc<PeerMap>,
@@ -263,7 +261,6 @@ impl TaskContext {
         });
     }
 
-    /// Serves the streams that peers open.
     fn receive(&self, inbound: mpsc::Receiver<Inbound>) {
         let limits = self.config.host.limits;
         let budget = |peer| (peer, Budget::new(limits.bytes_per_peer));

@@ -29,12 +29,10 @@ pub(crate) struct PeerState {
     pub(crate) is_admitted: bool,
     /// The ceremony step that the peer last reported.
     pub(crate) step: u64,
-    /// The peer's nickname and version.
     pub(crate) name: Option<(String, String)>,
     /// Why the peer is not in this node's key ceremony, such as a version mismatch. The reason may come from the peer, or from this node's
     /// own checks.
     pub(crate) rejection: Option<String>,
-    /// Why the peer aborted the ceremony.
     pub(crate) abort_reason: Option<String>,
     /// Whether the peer knows why we aborted the ceremony.
     pub(crate) knows_our_abort: bool,
@@ -71,7 +69,6 @@ impl PeerState {
     }
 }
 
-/// The states of all peers.
 pub(crate) type PeerStates = BTreeMap<PeerIndex, PeerState>;
 
 /// The ceremony state of every peer, which tasks can update and watch. Clones share the table.

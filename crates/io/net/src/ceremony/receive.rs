@@ -64,7 +64,6 @@ pub(crate) struct CeremonyReceiver {
     pub(crate) registrations: Arc<RegistrationExchange>,
 }
 
-/// Returns all protocols on which a ceremony accepts inbound streams.
 pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
     let channels = OPENED.map(|channel| StreamProtocol::new(charon_version.protocol(channel)));
     [sync::PROTOCOL, registrations::PROTOCOL, Class::PeerInfo.protocol()]

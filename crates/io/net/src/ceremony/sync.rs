@@ -33,11 +33,9 @@ const NICKNAME: usize = 32;
 /// ceremony.
 pub(super) const NO_CEREMONY: &str = "its node is running but has not joined a key ceremony";
 
-/// This node's state in the ceremony, as reported to all peers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalStatus {
     pub(crate) step: u64,
-    /// Why this node has aborted the ceremony.
     pub(crate) abort_reason: Option<String>,
     /// Whether this node has finished or aborted the key ceremony, and is about to disconnect from the other participants.
     pub(crate) is_leaving: bool,

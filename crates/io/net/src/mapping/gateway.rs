@@ -11,14 +11,12 @@ use crate::route::WayOut;
 /// The requested lifetime of a mapping, in seconds. Unless it is renewed, the port closes after this time, even after a crash.
 pub(super) const LEASE_S: u32 = 600;
 
-/// The port for SSDP, UPnP's discovery protocol.
 const SSDP_PORT: u16 = 1900;
 
 /// The NAT router through which this machine reaches the internet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Gateway {
     pub(super) ip: Ipv4Addr,
-    /// This machine's address in the router's network.
     pub(super) local: Ipv4Addr,
     /// The destinations of a UPnP search: the multicast address and the router. Some routers listen only on the multicast address, and some
     /// firewalls only admit responses to a unicast request.
@@ -38,7 +36,6 @@ impl Gateway {
     }
 }
 
-/// A port mapping on the router.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lease {
     pub(super) transport: Transport,

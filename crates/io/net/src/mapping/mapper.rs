@@ -31,7 +31,6 @@ pub(super) struct Mapper {
     last_port: Option<u16>,
 }
 
-/// The mappings that this node currently holds on a router.
 struct Held {
     router: Router,
     tcp: Lease,

@@ -28,7 +28,6 @@ struct Habits {
     /// Overrides for the router's own address in its search response and in its description.
     location: Option<String>,
     control: Option<String>,
-    /// What it does in the place of sending its description.
     describes: Option<Arc<Handler>>,
     outer: Option<Ipv4Addr>,
     /// The error with which it refuses every lease but a permanent one.
@@ -39,13 +38,11 @@ struct Habits {
     first_connection: Option<(&'static str, &'static str)>,
     /// The only search target that the router responds to.
     search_target: Option<&'static str>,
-    /// The host by which it calls itself.
     alias: Option<&'static str>,
     /// Whether the router responds to searches from an address other than the gateway's.
     is_floating: bool,
     /// The action that it does not know.
     unknown_action: Option<&'static str>,
-    /// How long it takes for each mapping.
     delay: Duration,
 }
 

@@ -56,7 +56,6 @@ const CONFLICT_WITH_OTHER_MECHANISM: u16 = 729;
 /// The text of XML elements, keyed by element name.
 type Fields = BTreeMap<String, String>;
 
-/// A router's service that maps ports.
 #[derive(Clone)]
 pub(super) struct Service {
     client: Client,
@@ -253,7 +252,6 @@ fn leads_here(entry: &Fields, local: Ipv4Addr, lease: &Lease) -> bool {
         && !is("NewEnabled", "0".to_owned())
 }
 
-/// Returns the SOAP arguments that identify a mapping.
 fn key(lease: Lease) -> [(&'static str, String); 3] {
     let protocol = if lease.transport == Transport::Tcp { "TCP" } else { "UDP" };
     [

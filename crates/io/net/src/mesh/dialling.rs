@@ -58,7 +58,6 @@ impl Driver {
         self.reserve_at_peers();
     }
 
-    /// Dials the peer directly, as soon as the backoff allows.
     pub(super) fn dial_soon(&mut self, peer: PeerIndex) {
         let now = Instant::now();
         self.tcp.hurry(peer, now);

@@ -41,9 +41,7 @@ pub(crate) struct Driver {
     pub(super) members: Members,
     pub(super) limits: Limits,
     pub(super) addresses: AddressBook,
-    /// This node's external addresses, as configured by the operator.
     pub(super) external: Vec<Multiaddr>,
-    /// The listen addresses that the operator configured.
     pub(super) listen: Vec<Multiaddr>,
     /// A cached list of this machine's public IP addresses that may be announced to peers, with the time at which the list was made. Other
     /// public addresses, such as a home address behind a VPN, must stay secret.
@@ -62,7 +60,6 @@ pub(crate) struct Driver {
     pub(super) circuits: Redial<PeerIndex>,
     /// The dial schedule for backup connections. A peer that is connected only through one relay is also dialled through a second relay.
     pub(super) spares: Redial<PeerIndex>,
-    /// The peer dials in progress.
     pub(super) dials: BTreeMap<ConnectionId, Dial>,
     /// When the period of fast redials after startup ends. See [`Limits::eager_start`].
     eager_until: Instant,
@@ -110,7 +107,6 @@ pub(super) struct Dial {
     pub(super) since: Instant,
 }
 
-/// How a peer is dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DialRoute {
     Direct(Transport),

@@ -19,7 +19,6 @@ use crate::streams::Arrivals;
 /// The time that each connection has to respond to a ping after a rest, before messages may move to another.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(450);
 
-/// The route of a connection: direct or relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     Direct(Transport),
@@ -42,7 +41,6 @@ enum Pinging {
     Doubted,
 }
 
-/// The state of one connection to a peer.
 pub(super) struct Link {
     pub(super) id: ConnectionId,
     pub(super) route: Route,
@@ -61,16 +59,13 @@ pub(super) struct Link {
     /// connection with the latest such time is the one that the peer currently sends on.
     newest_stream: Option<Instant>,
     pub(super) failed_pings: u32,
-    /// The peer's address on this connection.
     pub(super) remote: Multiaddr,
-    /// True if this node dialled the connection.
     pub(super) is_dialled: bool,
     /// True if the connection's local port is this node's listen port. Only then does the port that the peer observes show where NAT maps
     /// the listen port.
     pub(super) is_own_port: bool,
     /// True if the connection proves that this node's port is reachable from another network.
     pub(super) shows_open_port: bool,
-    /// This node's address as observed by the peer on this connection.
     pub(super) sighting: Option<Sighting>,
     /// True if the peer offers to act as a relay on this connection.
     pub(super) relays: bool,
@@ -163,7 +158,6 @@ pub(super) struct RecoveryLink {
     pub(super) session: u64,
 }
 
-/// The live connections of a peer.
 #[derive(Default)]
 pub(super) struct Links {
     /// All connections to the peer, oldest first.

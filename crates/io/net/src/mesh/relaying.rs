@@ -105,7 +105,6 @@ impl Driver {
         }
     }
 
-    /// The relays that this node is connected to: the configured ones, and peers that relay.
     fn usable_relays(&self) -> Vec<(PeerId, Multiaddr)> {
         let configured = self.relays.all_connected().map(|(id, address)| (id, address.clone()));
         let peers = self.connections.iter().filter_map(|(peer, links)| {

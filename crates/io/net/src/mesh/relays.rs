@@ -106,7 +106,6 @@ impl Relays {
         self.avoided.push((without_identities(address), until));
     }
 
-    /// The relays to dial now, with their addresses.
     pub(crate) fn take_dials(&mut self, now: Instant) -> Vec<(PeerId, Vec<Multiaddr>)> {
         self.avoided.retain(|(_, until)| now < *until);
         let is_avoided = |address: &Multiaddr| self.avoided.iter().any(|(avoided, _)| avoided == address);
@@ -169,7 +168,6 @@ impl Relays {
         self.connected.iter().filter_map(|(id, relay)| Some((*id, relay.sighting?)))
     }
 
-    /// Returns the configured relays that are connected, each with the address of its connection.
     pub(crate) fn all_connected(&self) -> impl Iterator<Item = (PeerId, &Multiaddr)> {
         self.connected.iter().map(|(id, relay)| (*id, &relay.address))
     }
@@ -193,7 +191,6 @@ impl Relays {
         self.accepted.remove(&id);
     }
 
-    /// Records that a reservation was requested from relay `id` through `listener`.
     pub(crate) fn requested(&mut self, id: PeerId, listener: ListenerId) {
         self.listeners.push((listener, id));
     }

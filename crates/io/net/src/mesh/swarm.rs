@@ -36,10 +36,8 @@ pub(crate) struct Behaviour {
     pub(super) hole_punching: Contained<dcutr::Behaviour>,
 }
 
-/// How often the identify request to a peer is repeated.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(300);
 
-/// A swarm whose listeners are open.
 pub(crate) struct ListeningSwarm {
     pub(crate) swarm: Swarm<Behaviour>,
     /// The listen addresses, with the ports that were actually bound.

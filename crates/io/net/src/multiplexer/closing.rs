@@ -9,7 +9,6 @@ use std::task::{Context, Poll, ready};
 
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Wakes one task when the connection is closed.
 pub(super) struct ClosingWatch(Pin<Box<WaitForCancellationFutureOwned>>);
 
 impl ClosingWatch {

@@ -18,12 +18,10 @@ const SYN: u8 = 1;
 const ACK: u8 = 2;
 const FIRST_WINDOW: usize = yamux::DEFAULT_CREDIT as usize;
 
-/// A socket in memory.
 #[derive(Clone, Default)]
 struct Socket {
     incoming: Rc<RefCell<VecDeque<u8>>>,
     written: Rc<RefCell<Vec<u8>>>,
-    /// Whether the other side reads nothing.
     is_blocked: Rc<Cell<bool>>,
 }
 
@@ -214,7 +212,6 @@ fn windows_leave_a_quarter_of_the_quota_to_streams() {
     assert_eq!(quota.held(), 0);
 }
 
-/// A task that notes whether it was woken.
 #[derive(Default)]
 struct Task(AtomicBool);
 

@@ -26,7 +26,6 @@ use crate::peer_map::PeerMap;
 /// The protocol version that this node announces. It must look like a Charon version (`vX.Y.Z`, v1.0 or later), because Charon before
 /// v1.11.0-rc2 checks it even for other clients (docs/protocol/wire.md 2.5).
 const SUITE_VERSION: &str = "v1.10.0";
-/// The name of this program in peer information.
 const CLIENT: &str = "phalanx";
 /// The initial backoff before requesting a peer's status again, after the peer did not respond or reported that it cannot perform its
 /// duties. Usually such a peer has just started.

@@ -32,9 +32,7 @@ pub(crate) struct Requester {
     pub(crate) metrics: Metrics,
 }
 
-/// Why a request failed.
 pub(crate) enum RequestError {
-    /// The peer sent an invalid response.
     Peer(PeerFault),
     /// The request did not reach the peer, or its response did not arrive.
     Network(SendError),
@@ -77,7 +75,6 @@ impl Requester {
         Ok(self.control.open(self.id, protocols).await.map_err(SendError::from)?)
     }
 
-    /// Sends the request on an open stream and reads the response.
     pub(crate) async fn send(
         &self,
         mut stream: Stream,

@@ -22,7 +22,6 @@ use crate::frame::{Frame, Received};
 use crate::send::SendError;
 use crate::streams::OpenError;
 
-/// Maximum number of pending queries to one peer.
 const MAX_PENDING: usize = 8;
 
 /// Why a peer gave no valid response when asked for the highest epochs and slot (the watermarks) that it has seen this node sign.
@@ -58,7 +57,6 @@ pub(crate) async fn receive(
     Ok(())
 }
 
-/// The client that queries one peer for what it has seen this node sign.
 pub(crate) struct WatermarkClient {
     requester: Requester,
     slots: Semaphore,

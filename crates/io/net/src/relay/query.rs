@@ -14,9 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::source::{from_address, from_response};
 use super::{RelayConfig, RelayInfo, RelaySource};
 
-/// Timeout for a relay's HTTP response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a relay's HTTP response.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// How often a relay that is configured by URL is asked over HTTP for its current peer ID and libp2p addresses.
 const INTERVAL: Duration = Duration::from_secs(120);
@@ -36,7 +34,6 @@ pub(crate) struct Queries {
 }
 
 impl Queries {
-    /// Spawns a polling task for each relay that is configured by URL.
     pub(crate) fn start(
         config: &RelayConfig,
         tasks: &TaskTracker,

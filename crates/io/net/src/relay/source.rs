@@ -24,13 +24,11 @@ pub enum RelaySource {
     Url(Url),
 }
 
-/// An error while parsing a relay setting.
 #[derive(Debug, thiserror::Error)]
 pub enum RelaySourceError {
     /// The text is neither an HTTP(S) URL nor a multiaddr that ends with a peer ID.
     #[error("a relay must be a URL (https://…) or a multiaddr that ends with /p2p/ and the relay's peer ID")]
     Form,
-    /// The multiaddr uses a transport other than TCP or QUIC.
     #[error(
         "a relay address must use TCP or QUIC: /dns/HOST/tcp/PORT/p2p/ID or /dns/HOST/udp/PORT/quic-v1/p2p/ID"
     )]
@@ -104,7 +102,6 @@ pub(super) fn from_response(response: &[u8]) -> Result<RelayInfo, &'static str> 
     Ok(RelayInfo { id, addresses: addresses.take(ADDRESSES).collect() })
 }
 
-/// Splits a multiaddr into its trailing peer ID and the rest.
 fn split(address: &Multiaddr) -> Option<(PeerId, Multiaddr)> {
     let mut place = address.clone();
     match place.pop() {

@@ -22,7 +22,6 @@ use super::{Inbound, OpenError, OpenRequest, Slot, TrafficRecorder};
 
 type Event = ConnectionHandlerEvent<Offer, OpenRequest, Infallible>;
 
-/// Negotiates the streams of one connection.
 pub(crate) struct Handler {
     peer: PeerId,
     protocols: Arc<[StreamProtocol]>,
@@ -35,7 +34,6 @@ pub(crate) struct Handler {
     /// This node limits how many streams each peer may have open. A stream above that limit waits for a free slot, and the wait counts
     /// towards this timeout.
     inbound_timeout: Duration,
-    /// Timeout for an outbound stream to negotiate its protocol.
     outbound_timeout: Duration,
     /// Stream requests that have not been passed to the libp2p connection yet. Each poll of the handler passes on one request.
     requests: VecDeque<OpenRequest>,

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 /// The timing of the messages that have arrived on one connection since the last call to `Traffic::take`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrivals {
-    /// When the latest message arrived.
     pub(crate) latest: Instant,
     /// When the most recently opened stream on this connection was opened. Only streams that have delivered a message since the last call
     /// to `Traffic::take` count.
@@ -46,7 +45,6 @@ impl Traffic {
         std::mem::take(&mut self.0.arrivals.lock())
     }
 
-    /// Records whether this node's latest status has announced a pause.
     pub(crate) fn set_pausing(&self, is_pausing: bool) {
         if self.0.is_pausing.swap(is_pausing, Ordering::Relaxed) && !is_pausing {
             self.0.pause_ended.notify_one();
@@ -68,7 +66,6 @@ impl Traffic {
 pub(crate) struct TrafficRecorder {
     traffic: Traffic,
     connection: ConnectionId,
-    /// Whether the latest status on the stream has announced a pause.
     is_pausing: bool,
 }
 

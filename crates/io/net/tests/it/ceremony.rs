@@ -20,7 +20,6 @@ use wire::ceremony::CharonVersion;
 
 use crate::cluster::TIMEOUT;
 
-/// One operator's host and its events.
 pub(crate) struct Operator {
     pub(crate) host: Host,
     pub(crate) events: mpsc::Receiver<Event>,
@@ -76,7 +75,6 @@ pub(crate) async fn start_all(configs: impl IntoIterator<Item = Config>) -> Vec<
     operators
 }
 
-/// A running cluster, created on one machine.
 pub(crate) fn running(nodes: u8, validators: usize) -> NewCluster {
     let network = Network::from_name("hoodi").expect("a known network");
     let options = Options::new(network, nodes, Address([1; 20]), Address([2; 20]));

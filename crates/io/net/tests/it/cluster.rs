@@ -10,10 +10,8 @@ use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 
-/// The longest wait of any test.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One running host and its events.
 pub(crate) struct Node {
     pub(crate) host: Host,
     pub(crate) events: mpsc::Receiver<Event>,
@@ -69,7 +67,6 @@ pub(crate) async fn start(config: Config) -> Node {
     Node { host, events, registry }
 }
 
-/// `count` hosts, each connected to all others.
 pub(crate) async fn connected(count: u8) -> Vec<Node> {
     connected_with(count, Limits::default()).await
 }
@@ -104,7 +101,6 @@ pub(crate) async fn pair_with_one_connection() -> [Node; 2] {
     [first, second]
 }
 
-/// Waits until the condition is true.
 pub(crate) async fn wait_until(mut condition: impl FnMut() -> bool) {
     let waiting = async {
         while !condition() {
@@ -143,7 +139,6 @@ impl Node {
             .await;
     }
 
-    /// The text of the next fault of `peer`.
     pub(crate) async fn wait_for_fault(&mut self, peer: u8) -> String {
         let fault = |event| match event {
             Event::Fault { peer: other, fault } if other.0 == peer => Some(fault.to_string()),

@@ -106,7 +106,6 @@ pub(crate) fn proposal_for(attesters: u16, slot: u64) -> ConsensusMessage {
     ConsensusMessage { duty: attester(slot), message, values: vec![value] }
 }
 
-/// The next consensus message.
 pub(crate) async fn next_message(node: &mut Node) -> ConsensusMessage {
     let message = node.wait_for(|event| match event {
         Event::Consensus { message, .. } => Some(message),

@@ -37,14 +37,12 @@ fn transport(key: &NodeKey) -> Boxed<(PeerId, StreamMuxerBox)> {
         .boxed()
 }
 
-/// Accepts connections.
 pub(crate) struct RawListener {
     transport: Boxed<(PeerId, StreamMuxerBox)>,
     pub(crate) address: Multiaddr,
 }
 
 impl RawListener {
-    /// Listens on a free port.
     pub(crate) async fn listen(key: &NodeKey) -> RawListener {
         let mut transport = transport(key);
         let anywhere = "/ip4/127.0.0.1/tcp/0".parse().expect("a multiaddr");
@@ -54,7 +52,6 @@ impl RawListener {
         RawListener { transport, address }
     }
 
-    /// The next connection.
     pub(crate) async fn accept(&mut self) -> RawPeer {
         let incoming = poll_fn(|cx| Pin::new(&mut self.transport).poll(cx));
         let event = tokio::time::timeout(crate::cluster::TIMEOUT, incoming).await.expect("one comes in time");
@@ -65,7 +62,6 @@ impl RawListener {
 }
 
 impl RawPeer {
-    /// Connects to a host with `key`.
     pub(crate) async fn connect(key: &NodeKey, to: &Multiaddr) -> RawPeer {
         let mut transport = transport(key);
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
@@ -101,7 +97,6 @@ impl RawPeer {
         stream.await.ok()
     }
 
-    /// Opens a stream, writes `bytes` and ends it.
     pub(crate) async fn send(&self, protocol: &str, bytes: &[u8]) {
         let mut stream = self.open(protocol).await;
         stream.write_all(bytes).await.expect("the connection is open");
@@ -164,7 +159,6 @@ impl RawPeer {
         }
     }
 
-    /// Waits until the other side has closed the connection.
     pub(crate) async fn wait_until_closed(&mut self) {
         let closed = self.closed.take().expect("waited for once");
         let closed = tokio::time::timeout(crate::cluster::TIMEOUT, closed).await;
@@ -172,7 +166,6 @@ impl RawPeer {
     }
 }
 
-/// A line of the negotiation, with its length in front.
 async fn read_line(stream: &mut SubstreamBox) -> Vec<u8> {
     let mut length = [0];
     stream.read_exact(&mut length).await.expect("lines are short");
@@ -181,7 +174,6 @@ async fn read_line(stream: &mut SubstreamBox) -> Vec<u8> {
     [&length[..], &line].concat()
 }
 
-/// The pieces of a frame: its length, then the message.
 pub(crate) fn frame(message: &[u8]) -> Vec<u8> {
     let mut buffer = unsigned_varint::encode::usize_buffer();
     [unsigned_varint::encode::usize(message.len(), &mut buffer), message].concat()

@@ -47,7 +47,6 @@ fn addresses(relay: &RelayHost) -> Vec<String> {
     relay.addresses().borrow().iter().map(ToString::to_string).collect()
 }
 
-/// Starts nodes that listen nowhere and use these relays.
 async fn start_hidden(count: u8, relays: &[String]) -> Vec<Node> {
     let mut nodes = Vec::new();
     for me in 0..count {
@@ -63,7 +62,6 @@ async fn wait_for_all(nodes: &mut [Node]) {
     }
 }
 
-/// Each node sends a message that reaches all others.
 async fn exchange(nodes: &mut [Node], slot: u64) {
     let soon = Instant::now() + Duration::from_secs(20);
     for (from, node) in (0..).zip(nodes.iter()) {

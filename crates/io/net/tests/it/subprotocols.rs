@@ -18,7 +18,6 @@ use crate::raw_peer::{RawPeer, frame};
 
 const SUBPROTOCOLS: &str = "/phalanx/lane/1";
 const LIMITS: QueryLimits = QueryLimits { query_bytes: 100, response_bytes: 200 };
-/// The key of a guest.
 const GUEST: u8 = 50;
 
 /// A subprotocol of the peers with these keys, numbered in this order.
@@ -64,7 +63,6 @@ async fn respond(host: &Host, peer: u8) -> Vec<u8> {
     timeout(TIMEOUT, requesting).await.expect("the peer answers in time")
 }
 
-/// The next line that the host sends in a stream's negotiation.
 async fn line(stream: &mut SubstreamBox) -> String {
     let mut line = vec![0; byte(stream).await.into()];
     stream.read_exact(&mut line).await.expect("the line is whole");

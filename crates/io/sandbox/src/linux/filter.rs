@@ -15,7 +15,6 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter, SeccompRule,
 };
 
-/// The system calls that are always allowed, whatever their arguments are.
 #[rustfmt::skip]
 const ALWAYS_ALLOWED: &[c_long] = &[
     // Operations on open files, and queries of a path's metadata.

@@ -60,7 +60,6 @@ pub fn take_refused_calls() -> Vec<u32> {
     calls
 }
 
-/// Installs the SIGSYS handler, and unblocks that signal.
 pub(super) fn install(broker: OwnedFd, working_directory: OwnedFd) -> io::Result<()> {
     DESCRIPTORS.get_or_init(|| Descriptors { working_directory, broker });
     // SAFETY: all zeros is a valid value of both structures, which outlive the calls. `on_trap` has the signature that `SA_SIGINFO`

@@ -24,7 +24,6 @@ pub const PULSE: Duration = Duration::from_secs(4);
 /// The code counts timeouts, not elapsed time, so a long sleep of the whole machine ends only one wait.
 const WAITS_MS: [i32; 3] = [4_500, 750, 750];
 
-/// Returns the signal set that contains only `SIGCONT`.
 fn sigcont_only() -> libc::sigset_t {
     // SAFETY: all zeros is a valid empty signal set, and the set outlives the call.
     unsafe {

@@ -13,7 +13,6 @@ use url::Url;
 
 use super::{RemoteSignerConfig, trust};
 
-/// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long idle connections are kept for reuse. Web3Signer closes them after 30 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -53,7 +52,6 @@ struct Clients {
 
 type Changes = Vec<Option<SystemTime>>;
 
-/// A remote signer's HTTP response.
 #[derive(Debug)]
 pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
@@ -173,7 +171,6 @@ impl Connection {
 }
 
 impl HttpResponse {
-    /// Returns the complete body, or the reason why it is unavailable.
     pub(super) fn body(&self) -> Result<&[u8], String> {
         let is_whole = self.body.len() <= self.max_bytes;
         if is_whole {
@@ -183,7 +180,6 @@ impl HttpResponse {
         }
     }
 
-    /// Returns the signer's error message as one printable line.
     pub(super) fn message(&self) -> String {
         let message = error_help::printable(String::from_utf8_lossy(&self.body).trim(), MESSAGE_MAX);
         if message.is_empty() { "no reason given".to_owned() } else { message }
@@ -203,7 +199,6 @@ impl HttpResponse {
     }
 }
 
-/// Builds the HTTP clients for a remote signer.
 fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, error_help::Explanation> {
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {

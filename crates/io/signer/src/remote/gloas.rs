@@ -26,7 +26,6 @@ use super::{RemoteSigner, SIGNATURE_MAX};
 /// signer can sign for it.
 const NOBODY: PublicKeyBytes = infinity_key();
 
-/// The timeout for each probe request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The bytes of padding added to a test request, to check that a remote signer accepts requests as large as one that carries a Gloas
@@ -37,7 +36,6 @@ const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 /// real Gloas execution payload.
 const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
 
-/// What is known of a signer's support for Gloas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GloasSupport {
     /// The signer understands every kind of message.

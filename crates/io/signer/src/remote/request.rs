@@ -10,7 +10,6 @@ use eth::{
 };
 use serde::{Serialize, Serializer};
 
-/// The body of a signing request.
 #[derive(Serialize)]
 pub(super) struct Request<'a> {
     /// The fork and genesis validators root that determine the signing domain. `None` for deposits, registrations and builder requests,

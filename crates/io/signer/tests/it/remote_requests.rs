@@ -22,7 +22,6 @@ use crate::setting::*;
 
 const PROOF: SignatureBytes = SignatureBytes([3; 96]);
 
-/// An order of one message, with the permit or consent that it needs.
 pub(crate) fn order(message: Message) -> SigningOrder {
     let (spec, until) = (spec(), Instant::now() + TIMEOUT);
     let what = match &message {
@@ -54,7 +53,6 @@ pub(crate) fn order(message: Message) -> SigningOrder {
     SigningOrder::permitted(permit, OrderedMessage::all([(key(1), message)], &spec), until)
 }
 
-/// Returns the request bodies received by a signer that responds with these statuses.
 async fn requested(message: impl Into<Message>, statuses: &'static [u16]) -> Vec<Value> {
     let statuses = Mutex::new(statuses.iter());
     let next = move || statuses.lock().expect("no panic").next().copied().expect("no more requests");
@@ -66,7 +64,6 @@ async fn requested(message: impl Into<Message>, statuses: &'static [u16]) -> Vec
     received.iter().map(|request| serde_json::from_str(&request.body).expect("JSON")).collect()
 }
 
-/// Checks the request for a message against the definition's fields.
 async fn expect(message: impl Into<Message>, kind: &str, field: &str, value: Value) {
     let message = message.into();
     let expected = json!({

@@ -11,17 +11,13 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use url::Url;
 
-/// A request as it came.
 #[derive(Clone, Debug)]
 pub(crate) struct Received {
-    /// Request line and headers.
     pub(crate) head: String,
     pub(crate) body: String,
-    /// How many came before it on the same connection.
     pub(crate) before: usize,
 }
 
-/// What to do with a request.
 pub(crate) enum Reply {
     Response(String),
     /// Sends the response headers, followed by an infinite body.
@@ -75,7 +71,6 @@ impl Server {
         self.state.received.lock().expect("no panic").clone()
     }
 
-    /// How many connections there were.
     pub(crate) fn connections(&self) -> usize {
         self.state.connections.load(Ordering::Relaxed)
     }

@@ -18,7 +18,6 @@ use tokio::net::TcpListener;
 use crate::remote::{config, lock, share, spec};
 use crate::remote_server::{Server, response};
 
-/// A certificate with its key.
 struct Identity {
     certificate: Certificate,
     key: KeyPair,
@@ -75,7 +74,6 @@ impl Identity {
     }
 }
 
-/// The PEM files of an operator.
 struct Files(TempDir);
 
 impl Files {

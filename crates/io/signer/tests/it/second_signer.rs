@@ -34,7 +34,6 @@ async fn pair(servers: [&Server; 2]) -> Signers {
     Signers::new(signers)
 }
 
-/// Which signer signed for each validator, or why none did.
 async fn sign(signers: &Signers) -> Vec<Result<u8, &'static str>> {
     let results = signers.sign(reveals(2, TIMEOUT)).await.into_iter();
     results.map(|result| result.map(|signature| signature.0[0]).map_err(|why| why.code())).collect()

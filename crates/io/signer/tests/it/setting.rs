@@ -20,7 +20,6 @@ pub(crate) fn fast_directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory")
 }
 
-/// The permit of a new ledger that has recorded the request.
 pub(crate) fn signing_permit(request: Request) -> SigningPermit {
     let (directory, validators) = (fast_directory(), request.items.iter().map(|item| item.key).collect());
     let owner = Owner { genesis_validators_root: NETWORK, lock_hash: Root::ZERO, validators };

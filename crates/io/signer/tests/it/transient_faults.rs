@@ -121,7 +121,6 @@ fn messages() -> [Message; ROWS] {
     ]
 }
 
-/// A node's only signer, which has the key shares of eight validators.
 async fn only_signer(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> (Server, Signers) {
     let shares = json!(Vec::from_iter((1..=8).map(share))).to_string();
     let server = Server::start(move |request| {

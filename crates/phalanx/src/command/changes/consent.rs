@@ -52,7 +52,6 @@ pub(super) struct CheckedChange {
     lines: Vec<String>,
     /// For a change of fees, one pair per affected validator: its current registration and its new registration.
     fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
-    /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
     /// Whether the change lets someone reconstruct the validators' full private keys. There are three such cases:
@@ -63,12 +62,10 @@ pub(super) struct CheckedChange {
     exposes_whole_keys: bool,
     /// Whether the change removes a validator that may still have duties.
     strands_validators: bool,
-    /// The keys that this operator suggests importing, with the passphrase under which to store them.
     keys_to_import: Option<(FullKeys, Option<Passphrase>)>,
     /// Signs with this node's key shares if the cluster change needs new builder registrations or voluntary exits. `None` for other
     /// changes.
     signer: Option<ShareSigner>,
-    /// The chain spec for signing exits.
     spec: Option<Spec>,
 }
 

@@ -19,7 +19,6 @@ const MAX_BYTES: usize = 8 << 20;
 const VALIDATOR: &[&str] = &["validator", "validatorindex", "validatorpubkey", "pubkey", "publickey"];
 const FEE_RECIPIENT: &[&str] = &["feerecipient", "feerecipientaddress"];
 
-/// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) struct Row {
     /// The row's line in the file, from 1.

@@ -22,7 +22,6 @@ use crate::command::histories;
 
 const LEAVE_IT_OUT: &str = "Only active validators and those awaiting activation can be imported. Take its keystore out of the directory";
 
-/// Decrypted keystores with their signing history.
 pub(in crate::command) struct OpenedKeys {
     pub(super) keys: FullKeys,
     /// `None` if the operator says that the keys have never signed.
@@ -31,7 +30,6 @@ pub(in crate::command) struct OpenedKeys {
     others_never_signed: bool,
 }
 
-/// A validator that can be imported, as the chain shows it.
 pub(super) struct OnChain {
     validator: Validator,
     /// `None` for BLS withdrawal credentials.

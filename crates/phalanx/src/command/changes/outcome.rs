@@ -9,7 +9,6 @@ use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::json;
 
-/// A change as `phalanx changes` lists it.
 #[derive(Serialize)]
 pub(super) struct Listed {
     #[serde(flatten)]
@@ -37,7 +36,6 @@ impl Listed {
     }
 }
 
-/// What a command has done.
 #[derive(Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(super) enum Outcome {

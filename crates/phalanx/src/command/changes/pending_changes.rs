@@ -27,7 +27,6 @@ const ARRIVAL: Duration = Duration::from_secs(5);
 /// The timeout for fetching the operators' nicknames from the running node. Commands also work without them.
 const NAMES: Duration = Duration::from_secs(3);
 
-/// The interval for polling the files in which the node stores suggested cluster changes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The minimum number of leading hex digits that the operator must give of the ID of a suggested cluster change. The first number is for
@@ -116,7 +115,6 @@ impl<'a> PendingChanges<'a> {
         status.runs_lock(self.lock.lock_hash).then_some(status)
     }
 
-    /// Resolves operators given by name or number to their operator numbers.
     pub(super) fn numbers<'b>(
         &self,
         named: impl IntoIterator<Item = &'b Operator>,

@@ -19,7 +19,6 @@ const SHARES_ARE_KEPT: &str = "Each node keeps its key shares of the removed val
 /// With up to this many salts among its keystores, a node starts in time without its key cache.
 const FEW_SALTS: usize = 4;
 
-/// The text of the approval screen.
 pub(super) struct Review {
     pub(super) lines: Vec<String>,
     pub(super) notes: Vec<String>,

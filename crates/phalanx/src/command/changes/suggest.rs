@@ -38,7 +38,6 @@ pub(in crate::command) enum Draft<'a> {
     Needless(anyhow::Error),
 }
 
-/// The addresses that the operator has given for added validators.
 #[derive(Clone, Copy)]
 pub(in crate::command) struct Addresses {
     pub(in crate::command) withdrawal: Option<Address>,
@@ -281,7 +280,6 @@ pub(in crate::command) fn draft_exits<'a>(
     })
 }
 
-/// Drafts a suggestion to import these keys, with this operator as their dealer.
 pub(in crate::command) fn draft_import(
     flags: &SuggestFlags,
     opened: OpenedKeys,

@@ -14,11 +14,9 @@ use store::clock::unix_now;
 use super::pending_changes::PendingChanges;
 use crate::arguments::NodeFiles;
 
-/// A suggested exit of one validator, with its approvals.
 pub(in crate::command) struct SuggestedExit {
     pub(in crate::command) id: Id,
     pub(in crate::command) epoch: Epoch,
-    /// The share indices of the operators who have approved.
     pub(in crate::command) shares: BTreeSet<u8>,
 }
 

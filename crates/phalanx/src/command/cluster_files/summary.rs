@@ -14,7 +14,6 @@ use crate::terminal::one_line;
 /// The maximum number of validators listed in the printed summary of a cluster definition or cluster lock.
 const MAX_LISTED: usize = 100;
 
-/// Describes a cluster definition.
 pub(super) fn of_definition(definition: &Definition) -> String {
     let mut lines = head("cluster definition", definition);
     lines.push(row("definition hash", definition.definition_hash));
@@ -31,7 +30,6 @@ pub(super) fn of_definition(definition: &Definition) -> String {
     lines.join("\n")
 }
 
-/// Describes a cluster lock.
 pub(super) fn of_lock(lock: &Lock) -> String {
     let mut lines = head("cluster lock", &lock.definition);
     lines.push(row("lock hash", lock.lock_hash));
@@ -140,7 +138,6 @@ pub(in crate::command) fn withdrawal_addresses(definition: &Definition) -> Strin
     stakes(counted(definition, |addresses| &addresses.withdrawal))
 }
 
-/// Lists withdrawal addresses, each with its number of validators.
 pub(in crate::command) fn stakes(addresses: impl IntoIterator<Item = (Option<Address>, u64)>) -> String {
     listed(["Withdrawal address", "Withdrawal addresses"], addresses)
 }

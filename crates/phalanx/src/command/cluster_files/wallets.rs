@@ -9,10 +9,8 @@ use staking::execution::ExecutionNode;
 use crate::arguments::{Testnet, Wallets};
 use crate::errors::Help;
 
-/// Verifies the wallet signatures in a cluster definition.
 pub(super) struct WalletVerifier {
     pub(super) network: Network,
-    /// The execution node that verifies signatures of smart-contract wallets.
     contracts: Option<ExecutionNode>,
 }
 

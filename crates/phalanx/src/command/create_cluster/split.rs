@@ -46,7 +46,6 @@ fn not_split_warning(keystore: &Path) -> String {
     )
 }
 
-/// Returns the warning that a keystore is skipped as a duplicate: another keystore holds the same key.
 fn duplicate_key_warning(keystore: &Path) -> String {
     format!("skipped {}: the same key is being split from another file", keystore.display())
 }
@@ -212,7 +211,6 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     Ok(())
 }
 
-/// Whether the file is a keystore, or looks like a damaged keystore.
 fn is_keystore(path: &Path) -> bool {
     let json = read_or_empty(path);
     Keystore::from_json(&json).is_ok() || has_crypto_field(&json)

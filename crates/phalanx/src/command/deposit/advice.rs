@@ -127,7 +127,6 @@ pub(in crate::command) fn advice_text(
     Ok(with_lido_warning(&lock.definition, lines.join("\n")))
 }
 
-/// Returns the cautions that the instructions for a payment contain.
 pub(super) fn cautions(
     advice: &Advice,
     lock: &Lock,
@@ -192,7 +191,6 @@ pub(super) fn provide_lido_file(split: &Split, lock: &Lock, data: &Path) -> anyh
     Ok(Some(place.join(cluster::deposit_file_name(cluster::FULL_DEPOSIT))))
 }
 
-/// Returns the directory with the files for the deposits in `advice`.
 pub(super) fn provide_own_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<PathBuf> {
     provide_files(&advice.deposits, lock, data, data.join(names::REMAINING_DEPOSITS))
 }

@@ -34,12 +34,9 @@ pub(super) struct Checked {
     outcome: Outcome,
     /// The files to send, once each and in this order.
     files: Vec<DepositFile>,
-    /// The validators that `files` fund.
     validators: Vec<GroupKey>,
     top_ups: Vec<TopUp>,
-    /// The file to upload to Lido.
     lido_file: Option<PathBuf>,
-    /// How many validators have a deposit in the chain's queue.
     queued: usize,
     without_backup: Vec<usize>,
 }

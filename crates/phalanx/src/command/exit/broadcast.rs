@@ -23,7 +23,6 @@ use crate::command::partials::missing;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// The partial exits of one validator.
 type Gathered = Vec<(PathBuf, PartialExit)>;
 
 /// Combines partial exits and publishes the complete ones.

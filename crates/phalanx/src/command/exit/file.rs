@@ -21,14 +21,11 @@ const MAX_BYTES: usize = 64 << 20;
 const KEPT_FOR_LATER: &str =
     "it is a fully signed exit; broadcast it with `phalanx exit broadcast --from FILE`";
 
-/// One operator's signature for an exit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct PartialExit {
-    /// The validator's public key.
     pub(super) public_key: PublicKeyBytes,
     /// The 1-based index of the share that signed.
     pub(super) share_index: u8,
-    /// The exit, signed with the share.
     pub(super) signed_exit: SignedVoluntaryExit,
 }
 
@@ -133,7 +130,6 @@ fn read(path: &Path) -> anyhow::Result<Exits> {
     Ok(exits)
 }
 
-/// Reads these files, and the partial exits in every `exit-*-share*.json` of the directory.
 pub(super) fn read_all(files: &[PathBuf], directory: Option<&Path>) -> anyhow::Result<Exits> {
     let mut paths = files.to_vec();
     if let Some(directory) = directory {

@@ -60,7 +60,6 @@ struct Approval {
     suggestion: String,
 }
 
-/// Lists the cluster's validators, and who has signed their exits.
 pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let runtime = runtime()?;

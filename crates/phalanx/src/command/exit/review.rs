@@ -43,7 +43,6 @@ pub(in crate::command) fn able(
     Ok(able)
 }
 
-/// Rejects exits for a future epoch.
 pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<()> {
     ensure!(
         epoch <= chain.epoch(),
@@ -94,7 +93,6 @@ pub(in crate::command) fn compare(
     Ok(warnings)
 }
 
-/// Lists the validators that will exit, and describes the consequences.
 pub(in crate::command) async fn consequences(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,

@@ -34,7 +34,6 @@ pub(in crate::command) struct Change {
 pub(in crate::command) struct Review {
     /// The text shown to the operator. It lists each distinct change to the registrations, with the old value and the new value.
     pub(in crate::command) text: String,
-    /// Each validator's current registration, paired with its replacement.
     pub(in crate::command) pairs: Vec<(ValidatorRegistration, ValidatorRegistration)>,
     pub(in crate::command) warnings: Vec<String>,
     /// Whether the change reverts to a previous fee recipient, perhaps by mistake.
@@ -58,7 +57,6 @@ impl<'a> Fees<'a> {
         Ok(Fees { lock, holding, paid: fees::last_paid(&node.data()) })
     }
 
-    /// Returns the registration in effect for each validator.
     pub(in crate::command) fn holding(&self) -> &BTreeMap<GroupKey, ValidatorRegistration> {
         &self.holding.registrations
     }
@@ -75,7 +73,6 @@ impl<'a> Fees<'a> {
         self.change_each(wanted.into_iter().map(|key| (key, fee_recipient)), gas_limit)
     }
 
-    /// Like [`Fees::change`], with a separate fee recipient for each validator.
     pub(in crate::command) fn change_each(
         &self,
         wanted: impl Iterator<Item = (GroupKey, Option<Address>)>,
@@ -154,7 +151,6 @@ impl<'a> Fees<'a> {
         })
     }
 
-    /// Refuses a change that leaves every value as it is.
     pub(in crate::command) fn require_difference(&self, change: &Change) -> anyhow::Result<()> {
         ensure!(
             change.messages.iter().any(|new| self.differs(new)),

@@ -86,7 +86,6 @@ pub(super) fn backup(
     Ok(code)
 }
 
-/// Builds one node's row from the result of its `backup --json` or `restore --json`.
 fn row_of(details: Value) -> anyhow::Result<Row> {
     #[derive(Deserialize)]
     struct Common {
@@ -222,7 +221,6 @@ pub(super) fn restore(
     Ok(code)
 }
 
-/// Returns the latest backup in each subdirectory of `directory`.
 fn latest_of_nodes(directory: &Path) -> anyhow::Result<BTreeMap<String, PathBuf>> {
     let entries = fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
     let mut found = BTreeMap::new();

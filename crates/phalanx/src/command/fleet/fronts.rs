@@ -113,7 +113,6 @@ pub(super) fn follow(command: Command, input: &str, warn: impl Fn(&str)) -> anyh
     Ok(last)
 }
 
-/// Returns the error of a command that ran with `--json`.
 pub(super) fn failure(output: &Output) -> anyhow::Error {
     match serde_json::from_slice(&output.stdout) {
         Ok(Remarks { error: Some(Failure { message, help, .. }), .. }) => {

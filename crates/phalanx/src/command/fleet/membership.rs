@@ -17,7 +17,6 @@ use crate::fleet::{Fleet, Member, Ports};
 use crate::settings::fleet::{forget_unused_addresses, monitoring_address};
 use crate::terminal;
 
-/// The timeout for connecting to a local port.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {

@@ -52,7 +52,6 @@ impl Outcome {
         self.clusters.push(InCluster::new(name, Answer::Failed { error }));
     }
 
-    /// Makes this the command's result, and returns the exit code.
     pub(super) fn finish(mut self) -> ExitCode {
         self.clusters.sort_by(|a, b| a.name.cmp(&b.name));
         json::set_result(serde_json::json!({ "clusters": self.clusters }));

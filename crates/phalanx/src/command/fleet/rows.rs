@@ -47,7 +47,6 @@ impl Row {
     }
 }
 
-/// A problem at one of this operator's nodes, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
     pub(super) meaning: Meaning,

@@ -160,7 +160,6 @@ fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>
     Ok(responses)
 }
 
-/// Returns the operators' nicknames for each cluster whose node responds.
 pub(super) fn rosters(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Roster>> {
     let mut all = BTreeMap::new();
     for (name, response) in query_all(choice)? {

@@ -70,7 +70,6 @@ pub(super) fn still_in_cluster(key: GroupKey) -> Explanation {
         .help("Run `phalanx suggest remove-validators`, and wait until this node has switched to the new cluster lock")
 }
 
-/// Returns one line for each validator of these removals.
 pub(super) fn lines(removals: &[Removal]) -> Vec<String> {
     removals.iter().flat_map(|removal| &removal.validators).map(|key| format!("  {key}")).collect()
 }

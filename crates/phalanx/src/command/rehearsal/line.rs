@@ -52,7 +52,6 @@ pub(super) enum Line {
     Slash(u64),
     /// Wait until the test cluster's validators reach this lifecycle stage, such as active or exited.
     WaitFor(Stage),
-    /// Wait for this many epochs.
     Wait(u8),
     Relays,
     /// Schedule the Gloas fork at the earliest epoch that leaves the nodes time to prepare.

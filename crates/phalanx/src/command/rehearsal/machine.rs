@@ -47,7 +47,6 @@ pub(super) fn last_lines(log: &Path, count: usize) -> String {
 }
 
 pub(super) struct Machine {
-    /// The directory in which this machine's commands run.
     pub(super) home: PathBuf,
     pub(super) nickname: String,
     pub(super) beacon_node: SocketAddr,
@@ -84,7 +83,6 @@ impl Machine {
         Ok(command)
     }
 
-    /// Starts the node with these extra flags.
     pub(super) fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
         ensure!(self.node.is_none(), "that node is already running");
         if self.joining.is_empty() {
@@ -103,7 +101,6 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns the data directory of the node on this simulated machine.
     pub(super) fn data(&self) -> PathBuf {
         self.home.join(".charon")
     }

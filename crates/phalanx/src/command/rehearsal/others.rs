@@ -23,7 +23,6 @@ const RETRY: Duration = Duration::from_secs(5);
 const ERRAND_LOG: &str = "command.log";
 const PASSPHRASE: &str = "passphrase";
 
-/// A command that a simulated operator is running.
 struct Errand {
     process: Process,
     /// What the simulated operator is trying to do, such as "make a backup". It completes the message "anna failed to …".
@@ -37,7 +36,6 @@ struct Errand {
 struct Operator {
     errand: Option<Errand>,
     rests_until: Option<Instant>,
-    /// How many commands in a row have failed.
     failures: u32,
 }
 

@@ -28,7 +28,6 @@ const LOG_LINES: usize = 20;
 
 /// The interval for polling a running command or the keyboard.
 const GLANCE: Duration = Duration::from_millis(25);
-/// The interval for polling a node or the chain.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long to wait for the nodes to start before showing the prompt. If a node is still not ready, the user can find out why with `phalanx
 /// status`.

@@ -16,7 +16,6 @@ use super::machine::{self, Machine};
 use crate::environment::runtime;
 use crate::errors::Help;
 
-/// The initial number of operators.
 pub(super) const OPERATORS: usize = 4;
 
 /// The withdrawal address and fee recipient of the rehearsal's validator.

@@ -19,15 +19,12 @@ pub(super) struct Causes {
     pub(super) unrecorded: u64,
 }
 
-/// One cause of missed duties, as `--json` lists it.
 #[derive(Serialize)]
 pub(super) struct Cause {
     reason: &'static str,
     stopped_at: &'static str,
-    /// The slashing DB's error code.
     rejection: Option<&'static str>,
     text: &'static str,
-    /// The number of missed duties by kind.
     duties: BTreeMap<&'static str, usize>,
     first_slot: u64,
     last_slot: u64,

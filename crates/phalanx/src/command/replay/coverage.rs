@@ -14,7 +14,6 @@ const SHOWN_BLOCKS: usize = 10;
 /// How far back `phalanx replay` looks for missed blocks, in seconds.
 const SEARCHED_S: u64 = 366 * 86_400;
 
-/// What the recordings have of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Coverage {
@@ -39,7 +38,6 @@ impl Coverage {
 
 const NODE_DOWN: &str = "This node was down during this slot, or had recording turned off. Ask another operator to run the same command.";
 
-/// Looks for a slot in the recordings.
 pub(super) struct Search {
     slot: Slot,
     /// The slot's time, in Unix seconds. Known from the first step on.

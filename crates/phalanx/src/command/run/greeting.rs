@@ -27,7 +27,6 @@ pub(super) struct Greeting {
     pub(super) trusts_ledger: bool,
     /// Warnings about config file lines that the node ignores.
     pub(super) ignored_settings: Vec<String>,
-    /// Whether the log goes to a terminal.
     pub(super) is_at_terminal: bool,
 }
 

@@ -104,7 +104,6 @@ fn operators(peers: &[Peer]) -> Vec<String> {
     aligned(&names, peers.iter().map(participation))
 }
 
-/// Formats each name with its text, aligning the texts in one column.
 fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String> {
     let rows = Vec::from_iter(names.iter().cloned().zip(texts).map(<[String; 2]>::from));
     columns(&rows, &[]).lines().map(str::to_owned).collect()

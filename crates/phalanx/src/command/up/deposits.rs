@@ -18,7 +18,6 @@ use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// The interval for polling the node's status.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before querying the beacon nodes again, if the last query could not yet determine which deposits the operator has to make.
 const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);

@@ -69,7 +69,6 @@ pub(super) struct Person {
     shows_params_hash: bool,
     shows_qr_codes: bool,
     invitation_dir: Option<PathBuf>,
-    /// This operator's position in the cluster.
     me: u8,
     /// A summary of the cluster's settings, which its creator sees along with the invitations to send to the other operators. Empty for an
     /// invited operator.

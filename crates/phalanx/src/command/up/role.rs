@@ -18,15 +18,12 @@ use crate::command::create_cluster::{network, now, randomness};
 
 const REPLACED: &str = "this invitation replaces the earlier one";
 
-/// Whether this operator is founding a new cluster or joining a running one.
 pub(super) enum Part {
     /// An operator who helps to found a new cluster, either as its creator or as an invitee.
     Founder(Box<Role>),
-    /// An operator who joins a running cluster.
     Newcomer(Box<Newcomer>),
 }
 
-/// The role of an operator in a new cluster.
 pub(super) enum Role {
     Creator(Creator),
     Invitee(Invitee),

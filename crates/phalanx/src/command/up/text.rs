@@ -65,7 +65,6 @@ pub(super) fn invitations(
     lines.join("\n")
 }
 
-/// Formats the earliest expiry time among the invitations.
 fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
     let expires =
         invitations.values().map(|invitation| u64::from(invitation.expires)).min().unwrap_or_default();
@@ -95,7 +94,6 @@ pub(super) fn write_invitation_files(
     terminal::say(&lines.join("\n"))
 }
 
-/// Describes the creator's proposed cluster to an invitee.
 pub(super) fn params(params: &ClusterParams) -> String {
     format!("You have been invited to run {}.\n{}.", summary(params), tolerance(params))
 }

@@ -7,7 +7,6 @@ pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
 /// The result of `phalanx up` for [`Until::Number`].
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(in crate::command) struct Terms {
-    /// The cluster's configuration, as the operator has to read it.
     pub(in crate::command) configuration: String,
     pub(in crate::command) verification_code: String,
 }

@@ -26,7 +26,6 @@ private-key-file = "./charon-enr-private-key"
 slashing-ledger-file = "./ledger"
 "#;
 
-/// That node's command line.
 const SERVICE: [&str; 2] = ["--beacon-node=http://a,http://b", "--nickname=anna"];
 
 const MOVED: &str = r#"# Flags that Phalanx 0.7.0 kept from earlier starts. Delete a line to turn its setting off.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-/// `config check` for a node that `started_by` has started, with this text in its own file or in the file of `--config-file`.
 fn checked(started_by: &str, is_own_file: bool, text: &str) -> Settings {
     checked_or_refused(started_by, is_own_file, text).0
 }

@@ -20,10 +20,8 @@ use store::exits::ExitStore;
 use self::files::{Difference, Files};
 use super::*;
 
-/// The epoch of the suggested exits.
 const EXIT_EPOCH: Epoch = Epoch(5);
 
-/// A validator on the chain that the cluster lacks.
 const OUTSIDER: GroupKey = GroupKey(eth::PublicKeyBytes([0xab; 48]));
 
 /// One kind of suggestion. If it concerns validators, it names the second of two.
@@ -142,7 +140,6 @@ impl Kind {
         }
     }
 
-    /// The name of the content's variant in JSON.
     fn name(&self) -> String {
         match json!(self.content) {
             Value::String(name) => name,
@@ -151,7 +148,6 @@ impl Kind {
         }
     }
 
-    /// The differences that an approval makes in its node's directory.
     fn approval(&self, lock: &Lock, id: &str, operator: usize) -> Vec<(Difference, String)> {
         let pool = format!("{}/{}", names::CHANGES, reconfiguration::Id(lock.lock_hash).hex());
         let mut differences = vec![
@@ -203,7 +199,6 @@ impl Scene {
     }
 }
 
-/// How an operator approves.
 #[derive(Clone, Copy)]
 enum Approval {
     AtOneNode,
@@ -261,7 +256,6 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
     }
 }
 
-/// Returns the screen.
 fn approve(approval: Approval, fleet: &Path, id: &str, has_newcomer: bool) -> String {
     let typed = |words: &[&str]| finish(phalanx().current_dir(fleet).args(words)).well().stdout;
     let mut number = String::new();

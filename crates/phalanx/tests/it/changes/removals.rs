@@ -45,7 +45,6 @@ impl Scene {
             .expect("it switches");
     }
 
-    /// Runs a command in the directory that has the recipient's files.
     fn as_recipient(&self, words: &str) -> Said {
         finish(phalanx().current_dir(&self.cluster).args(words.split(' ')))
     }

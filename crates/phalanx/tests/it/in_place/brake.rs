@@ -9,7 +9,6 @@ use crate::program;
 const STOPPED: &str = "so this node has stopped signing attestations and blocks for all validators";
 
 impl Cluster {
-    /// The latest epoch in which an attestation has come.
     pub(super) fn attested_in(&self) -> Option<u64> {
         let has_attested = |epoch: &&Value| epoch["duties"]["attestation"]["done"].as_u64() > Some(0);
         let verdict = self.verdict();

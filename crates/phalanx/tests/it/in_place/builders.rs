@@ -9,7 +9,6 @@ use super::Cluster;
 use crate::process::wait_until;
 
 impl Cluster {
-    /// The name and the trust of each builder in a node's file.
     fn builders(&self, node: usize) -> Vec<(String, u64)> {
         let list = store::builders::read(&DataDirectory::at(&self.directory(node)));
         list.builders.iter().map(|builder| (builder.name(), builder.trusted_gwei)).collect()

@@ -21,7 +21,6 @@ impl Cluster {
         }
     }
 
-    /// Returns the path at which the node `holder` stores this operator's share bundle for the current lock.
     fn bundle(&self, holder: usize, operator: usize) -> PathBuf {
         let lock = self.lock(holder);
         self.directory(holder).join(format!(

@@ -6,7 +6,6 @@ use super::Cluster;
 use crate::program::{Said, finish};
 
 impl Cluster {
-    /// Runs `backup` or `restore` with the operator's one backup file.
     pub(super) fn with_backup(&self, node: usize, command: &str) -> Said {
         self.with_backup_and(node, &[command])
     }

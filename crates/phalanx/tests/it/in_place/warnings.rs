@@ -9,7 +9,6 @@ use super::{Cluster, OTHER_ADDRESS};
 use crate::process::wait_until;
 use crate::program::ADDRESS;
 
-/// The operator who reads the suggestions.
 const READER: usize = 1;
 
 impl Cluster {

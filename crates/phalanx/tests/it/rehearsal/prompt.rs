@@ -35,7 +35,6 @@ struct Reader {
     terminal: File,
     output: Receiver<Vec<u8>>,
     screen: Vec<u8>,
-    /// The rehearsal's `TMPDIR`.
     temporary: TempDir,
     /// Where the reader has typed the command, with the settings of a real node.
     own: TempDir,
@@ -148,7 +147,6 @@ impl Reader {
         rehearsal.expect("the rehearsal has a directory").path().join("you")
     }
 
-    /// The ids of the processes that the rehearsal has started.
     fn processes(&self) -> Vec<u32> {
         let all = fs::read_dir("/proc").expect("a directory").flatten();
         let ids = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());

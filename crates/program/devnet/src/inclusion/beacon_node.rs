@@ -25,14 +25,10 @@ pub struct BeaconNode {
     spec: Spec,
 }
 
-/// The duties of all validators in an epoch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EpochDuties {
-    /// The epoch that the duties belong to.
     pub epoch: u64,
-    /// The attestation committees for the epoch's slots.
     pub committees: Vec<Committee>,
-    /// The proposers for the epoch's slots.
     pub proposers: Vec<ProposerDuty>,
     /// The sync committee members, in position order.
     pub sync_committee: Vec<ValidatorIndex>,
@@ -57,12 +53,10 @@ impl BeaconNode {
         Ok(BeaconNode { url, http, spec })
     }
 
-    /// Returns the beacon node's URL.
     pub fn url(&self) -> &Url {
         &self.url
     }
 
-    /// The chain's configuration.
     pub fn spec(&self) -> &Spec {
         &self.spec
     }
@@ -160,7 +154,6 @@ fn join(url: &Url, path: &str) -> Url {
     url.join(path).expect("paths of the Beacon API join")
 }
 
-/// Sends a request and returns the `data` field of the response.
 async fn data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) -> Result<T, Error> {
     let data = optional_data(url, request).await?;
     data.ok_or_else(|| Error::BeaconNode { url: url.clone(), why: "it returned 404 Not Found".to_owned() })

@@ -4,7 +4,6 @@ use cluster::GroupKey;
 use eth::{PublicKeyBytes, Root, Slot};
 use slashing::{DutyId, Item, Ledger, MemoryStore, Request, Signable};
 
-/// The in-memory signing history of each of the signer's keys.
 #[derive(Debug)]
 pub(super) struct Protection(Ledger<MemoryStore>);
 

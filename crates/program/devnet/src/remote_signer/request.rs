@@ -22,7 +22,6 @@ pub(super) struct Request {
     pub(super) slashable: Option<Signable>,
 }
 
-/// The fields common to all request types.
 #[derive(Deserialize)]
 struct Envelope {
     #[serde(rename = "type")]
@@ -49,7 +48,6 @@ struct Content {
     slashable: Option<Signable>,
 }
 
-/// Parses the request body for one request type.
 type Reader = fn(&[u8], &Spec) -> Result<Content, String>;
 
 const TYPES: [(&str, Reader); 15] = [
@@ -114,7 +112,6 @@ fn harmless(purpose: DomainType, epoch: Epoch, root: Root) -> Result<Content, St
     Ok(Content { purpose, epoch, root, slashable: None })
 }
 
-/// Checks that `version` is the upper-case name of the fork that is active at `epoch`.
 fn check_version(version: &str, epoch: Epoch, spec: &Spec) -> Result<Fork, String> {
     let fork = spec.fork_at(epoch);
     let expected = fork.name().to_uppercase();

@@ -16,7 +16,6 @@ const ADDRESSES_PER_PEER: usize = 16;
 
 /// The addresses through which each node reaches its beacon nodes, its relay and its peers.
 pub(super) struct Access {
-    /// Each node's value for `--beacon-node-endpoints`.
     pub(super) beacon_nodes: Vec<String>,
     /// Each node's value for `--p2p-relays`. Empty if there is no relay.
     pub(super) relays: Vec<String>,

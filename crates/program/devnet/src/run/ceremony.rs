@@ -73,7 +73,6 @@ fn testnet(network: &Network) -> [String; 4] {
     ]
 }
 
-/// Runs one node's ceremony command to completion.
 pub(super) async fn finish(node: usize, program: &Path, mut command: Command) -> Result<(), Error> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let ended = command.output().await.map_err(|why| Error::Spawn { program: program.to_owned(), why })?;

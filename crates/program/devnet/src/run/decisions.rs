@@ -15,7 +15,6 @@ pub(crate) struct Decisions {
 const UNBOUNDED_MS: u64 = u64::MAX;
 
 impl Decisions {
-    /// Returns the duty types that have recorded consensus durations.
     pub(crate) fn duties(&self) -> impl Iterator<Item = &str> {
         self.by_duty.keys().map(String::as_str)
     }

@@ -33,14 +33,12 @@ pub struct Distance {
     /// How many milliseconds into a slot the mock beacon nodes see the slot's block at the earliest. The random delay of `head_spread_ms`
     /// comes on top. `None` means 0.
     pub block_at_ms: Option<u32>,
-    /// The time that a beacon node takes to build a block.
     pub build_ms: Option<u32>,
     /// The block production faults to inject, such as no response or a wrong fee recipient. Each entry names a cluster node, and applies to
     /// all of its beacon nodes.
     pub bad_blocks: Vec<BadBlocks>,
     /// The number of beacon nodes per node. Defaults to one.
     pub beacon_nodes: Option<u8>,
-    /// Faults to inject into individual beacon nodes.
     pub beacon_faults: Vec<BeaconFault>,
 }
 
@@ -50,9 +48,7 @@ pub struct Distance {
 pub struct SlowNode {
     /// The node's zero-based index.
     pub node: usize,
-    /// The round-trip time between this node and each other node.
     pub round_trip_ms: u32,
-    /// The node's upload bandwidth in Mbit/s.
     pub uplink_mbit: u32,
 }
 
@@ -61,7 +57,6 @@ pub struct SlowNode {
 pub struct BadBlocks {
     /// The node's zero-based index.
     pub node: usize,
-    /// How block building fails.
     pub fault: BuildFault,
 }
 

@@ -47,7 +47,6 @@ const VALIDATORS_A_SECOND: u64 = 400;
 /// the expected duties that it does not schedule, such as requested exits and sync committee aggregations.
 pub(super) struct Embedded {
     chain: Chain,
-    /// The beacon nodes of each node.
     pub(super) beacon_nodes: Vec<Vec<Endpoint>>,
     pub(super) load: Load,
     spec: Spec,
@@ -67,7 +66,6 @@ pub(super) struct Embedded {
 #[derive(Clone, Debug)]
 pub(crate) struct ChainChecks {
     pub(crate) counts: Counts,
-    /// The chain's most recent rejections of invalid messages.
     pub(crate) rejections: Vec<String>,
 }
 

@@ -19,7 +19,6 @@ use tempfile::TempDir;
 use super::{Options, ceremony};
 use crate::Error;
 
-/// The fee recipient: an address that is easy to recognise.
 pub const FEE_RECIPIENT: Address = Address([0xFE; 20]);
 pub(super) const WITHDRAWAL: Address = Address([0xDD; 20]);
 
@@ -60,12 +59,10 @@ pub(crate) async fn create(options: &Options, fork_version: Version) -> Result<F
 }
 
 impl Files {
-    /// The cluster's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// The directory of one node.
     pub fn node(&self, node: usize) -> PathBuf {
         self.directory.join(format!("node{node}"))
     }
@@ -103,7 +100,6 @@ impl Files {
     }
 }
 
-/// Builds the options for creating the devnet's cluster.
 fn cluster_options(options: &Options, fork_version: Version) -> cluster::Options {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let network = Network {

@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 /// The load on all beacon nodes during a run. `Display` prints it as lines of the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Load {
-    /// The number of slots over which requests were counted.
     pub(super) slots: u64,
     /// The request and block counts of each mock beacon node. `endpoints[i][j]` is for the `j`th beacon node of cluster node `i`.
     pub(super) endpoints: Vec<Vec<EndpointLoad>>,
@@ -19,7 +18,6 @@ pub(super) struct Load {
 pub(super) struct EndpointLoad {
     /// Request counts, keyed by HTTP method and route.
     pub(super) requests: BTreeMap<String, u64>,
-    /// The number of published blocks that this beacon node built.
     pub(super) blocks: u64,
 }
 

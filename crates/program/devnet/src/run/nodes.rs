@@ -56,7 +56,6 @@ struct Node {
     before: Duration,
 }
 
-/// A program with its arguments.
 struct Launch {
     program: PathBuf,
     /// True if the program is not a Phalanx build.
@@ -64,11 +63,9 @@ struct Launch {
     arguments: Vec<String>,
 }
 
-/// The interval for polling whether a killed process has exited.
 const REAP_INTERVAL: Duration = Duration::from_millis(2);
 const REAP_ATTEMPTS: usize = 1000;
 
-/// The name of the log file in each node's directory.
 const LOG: &str = "node.log";
 
 impl Nodes {
@@ -152,22 +149,18 @@ impl Nodes {
         self.nodes.len()
     }
 
-    /// Returns the number of running nodes.
     pub fn up(&self) -> usize {
         self.nodes.iter().filter(|node| node.child.is_some()).count()
     }
 
-    /// Returns the URL of a node's validator API.
     pub fn validator_api(&self, node: usize) -> Url {
         url(self.nodes[node].validator_api)
     }
 
-    /// Returns the socket address of a node's validator API.
     pub fn validator_api_address(&self, node: usize) -> SocketAddr {
         self.nodes[node].validator_api
     }
 
-    /// The monitoring addresses of the running nodes.
     pub fn monitors(&self) -> Vec<(usize, Url)> {
         let running = self.nodes.iter().enumerate().filter(|(_, node)| node.child.is_some());
         running.map(|(index, node)| (index, url(node.monitoring))).collect()
@@ -198,12 +191,10 @@ impl Nodes {
         Some(Usage { processor: usage.processor.saturating_sub(node.before), ..usage })
     }
 
-    /// Returns the process IDs of the running nodes.
     pub(super) fn process_ids(&self) -> Vec<u32> {
         self.nodes.iter().filter_map(|node| node.child.as_ref()?.id()).collect()
     }
 
-    /// Kills a node with SIGKILL.
     pub async fn kill(&mut self, node: usize) {
         if let Some(mut child) = self.nodes[node].child.take() {
             // An error means that it has already ended.
@@ -211,7 +202,6 @@ impl Nodes {
         }
     }
 
-    /// Kills all nodes with SIGKILL.
     pub async fn kill_all(&mut self) {
         for node in 0..self.nodes.len() {
             self.kill(node).await;
@@ -248,7 +238,6 @@ impl Nodes {
         }
     }
 
-    /// Sets an environment variable for a node, effective from its next start.
     pub fn set_variable(&mut self, node: usize, name: &str, value: &str) {
         self.nodes[node].environment.push((name.to_owned(), value.to_owned()));
     }
@@ -265,12 +254,10 @@ impl Nodes {
         Some(status)
     }
 
-    /// Returns the address on which a node listens for peers.
     pub fn peer_address(&self, node: usize) -> SocketAddr {
         self.nodes[node].peer
     }
 
-    /// Returns the URL of a node's metrics and health endpoints.
     pub fn monitor(&self, node: usize) -> Url {
         url(self.nodes[node].monitoring)
     }
@@ -291,7 +278,6 @@ impl Nodes {
         &self.problems
     }
 
-    /// The file that a node logs to.
     pub fn log(&self, node: usize) -> PathBuf {
         self.nodes[node].log()
     }
@@ -341,7 +327,6 @@ impl Node {
     }
 }
 
-/// The inputs for building one node's command line.
 struct Surroundings<'a> {
     options: &'a Options,
     index: usize,
@@ -356,7 +341,6 @@ struct Surroundings<'a> {
 }
 
 impl Surroundings<'_> {
-    /// Builds the node's `phalanx run` arguments.
     fn arguments(&self) -> Result<Vec<String>, Error> {
         let file = |name: &str| self.directory.join(name).display().to_string();
         let flags = [

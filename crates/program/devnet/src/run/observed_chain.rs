@@ -54,7 +54,6 @@ impl ObservedChain {
         }
     }
 
-    /// Returns the group key of the cluster's validator with this index.
     pub(super) fn key(&self, validator: ValidatorIndex) -> Option<GroupKey> {
         match self {
             ObservedChain::Embedded(chain) => chain.key(validator),
@@ -104,7 +103,6 @@ impl ObservedChain {
         }
     }
 
-    /// Returns a completed slot's duties and their outcomes.
     pub(super) fn record(&self, slot: Slot) -> Record {
         match self {
             ObservedChain::Embedded(chain) => chain.record(slot),

@@ -13,7 +13,6 @@ use super::foreign::Foreign;
 use super::signed_by::SignedBy;
 use crate::Error;
 
-/// The slot duration of real chains, in milliseconds.
 const REAL_SLOT_MS: u64 = 12_000;
 
 /// The configuration of a devnet run: the cluster's size, the chain, and the faults and events to inject.
@@ -23,14 +22,11 @@ pub struct Options {
     pub nodes: u8,
     /// The number of validators in the cluster. They use interop keys, and are the embedded chain's only validators.
     pub validators: u64,
-    /// The number of slots to run.
     pub slots: u64,
-    /// The embedded chain's slot duration in milliseconds.
     pub slot_ms: u64,
     /// How many times slower than usual the nodes are expected to be, for example under an emulator. It multiplies the time that they get
     /// to start up before the mock chain's genesis.
     pub pace_factor: u8,
-    /// Preset of the embedded chain.
     pub preset: Preset,
     /// Overrides the preset's number of slots per epoch on the embedded chain.
     pub slots_per_epoch: Option<u64>,
@@ -58,7 +54,6 @@ pub struct Options {
     pub signed_by: SignedBy,
     /// Whether blocks come from external (MEV) builders, instead of being built locally by the beacon nodes.
     pub builder: bool,
-    /// The number of blobs in each block of the embedded chain.
     pub blobs: usize,
     /// The total size of the transactions in each block of the embedded chain, in KiB.
     pub payload_kib: usize,
@@ -89,9 +84,7 @@ pub struct Options {
     /// A real chain's beacon node to use instead of the embedded chain. The validators must have interop keys and must not be running
     /// anywhere else.
     pub beacon_node: Option<Url>,
-    /// The path of the `phalanx` executable that the nodes run.
     pub node_program: PathBuf,
-    /// The log level of the nodes.
     pub log_level: String,
 }
 
@@ -237,7 +230,6 @@ impl Options {
         named.map_or(Clients::diverse(node + endpoint), |named| named.clients)
     }
 
-    /// Whether the devnet starts a relay.
     pub(super) fn needs_relay(&self) -> bool {
         self.relay.is_none() && (self.relay_only || self.foreign.iter().any(|foreign| foreign.uses("relay")))
     }
@@ -409,7 +401,6 @@ impl Options {
         }
     }
 
-    /// Whether a node is down in a slot.
     fn is_dead(&self, node: usize, slot: Slot) -> bool {
         let last = |events: &[(usize, Slot)]| {
             events.iter().filter(|(which, at)| *which == node && *at <= slot).map(|(_, at)| *at).max()

@@ -13,21 +13,15 @@ use super::record::Fraction;
 /// A progress event of a devnet run. `Display` prints it as one line.
 #[derive(Clone, Debug)]
 pub enum Progress {
-    /// The cluster's files are being created.
     Preparing {
-        /// The number of nodes.
         nodes: u8,
-        /// The number of validators.
         validators: u64,
     },
-    /// The nodes and validator clients are starting.
     Starting {
         /// The Beacon API URL of the chain that the devnet runs on, whether mock or real.
         beacon_node: Url,
-        /// The directory with the cluster's files.
         directory: PathBuf,
     },
-    /// All nodes and validator clients are ready.
     Ready {
         /// The first slot whose duties count towards the run's final report.
         first: Slot,
@@ -36,23 +30,16 @@ pub enum Progress {
         /// The dashboard of the first node.
         dashboard: Url,
     },
-    /// A slot has ended.
     Slot(SlotLine),
-    /// A node was killed.
     Killed {
-        /// The index of the killed node.
         node: usize,
     },
-    /// A killed node was started again.
     Restarted {
-        /// The index of the restarted node.
         node: usize,
     },
     /// A node was restarted with a different executable, such as another build of Phalanx.
     Switched {
-        /// The index of the node that was restarted with a different program.
         node: usize,
-        /// The name of the program that the node now runs.
         program: String,
     },
     /// The key ceremony that replaces the highest-numbered operator with a new one has begun.
@@ -67,7 +54,6 @@ pub enum Progress {
     TakenOver,
     /// The devnet's validator clients have submitted a voluntary exit for `validator` to their nodes.
     Exiting {
-        /// The exiting validator.
         validator: ValidatorIndex,
         /// The number of nodes that accepted the exit signature.
         taken: usize,
@@ -82,37 +68,26 @@ pub enum Progress {
     },
     /// A node exited without being killed.
     Exited {
-        /// The index of the node that exited.
         node: usize,
-        /// The process's exit status.
         status: String,
         /// The last message in the node's log.
         log_end: String,
     },
 }
 
-/// A summary of one slot's duties, printed as a progress line.
 #[derive(Clone, Debug)]
 pub struct SlotLine {
-    /// The slot that this line describes.
     pub slot: Slot,
-    /// The slot's epoch.
     pub epoch: Epoch,
     /// Whether the block arrived, or `None` if the proposer is not in the cluster.
     pub proposed: Option<bool>,
-    /// Attestations received, out of those expected.
     pub attestations: Fraction,
-    /// Aggregates received, out of those expected.
     pub aggregates: Fraction,
-    /// Sync committee messages received, out of those expected.
     pub sync_messages: Fraction,
     /// Sync committee contributions received, out of those expected.
     pub contributions: Fraction,
-    /// The chain's head slot and its justified and finalized epochs.
     pub chain_status: ChainStatus,
-    /// The number of running nodes.
     pub nodes_up: usize,
-    /// The total number of nodes.
     pub nodes: usize,
 }
 

@@ -9,7 +9,6 @@ use super::nodes::Nodes;
 use crate::Error;
 use crate::vc::ValidatorClient;
 
-/// The interval between readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long to wait for readiness on a chain that is already past genesis.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -13,7 +13,6 @@ use super::nodes::Nodes;
 use super::observed_chain::ObservedChain;
 use super::tally::{Missed, Tally};
 
-/// The interval between reads of the nodes' logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest that the devnet waits for a node to log why it missed a duty other than an attestation or an aggregate.
 ///
@@ -21,7 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// about an epoch.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log messages that indicate a missed duty.
 const MESSAGES: [&str; 2] = ["Missed duty", "Duty missed"];
 
 const NO_REASON: &str = "no running Phalanx node expected this duty";

@@ -24,7 +24,6 @@ pub(super) struct Record {
     pub(super) is_timed: bool,
 }
 
-/// One expected duty of one validator, and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Due {
     pub(super) kind: DutyKind,
@@ -40,26 +39,21 @@ pub(super) struct Due {
     pub(super) included: Option<bool>,
 }
 
-/// The properties of a block that the cluster proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlockRecord {
     pub(super) blinded: bool,
     pub(super) blobs: usize,
-    /// Whether the block has the cluster's fee recipient.
     pub(super) fees_right: bool,
 }
 
 /// A count out of a total, such as 30 of 32 attestations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fraction {
-    /// The count, out of `whole`.
     pub part: u64,
-    /// The total that `part` is counted out of.
     pub whole: u64,
 }
 
 impl Record {
-    /// Returns how many of the expected duties of this kind were completed.
     pub(super) fn completed(&self, kind: DutyKind) -> Fraction {
         let due = self.due.iter().filter(|due| due.kind == kind);
         let part = due.clone().filter(|due| due.arrived_ns.is_some()).count();
@@ -68,7 +62,6 @@ impl Record {
 }
 
 impl Fraction {
-    /// Returns true if `part` equals `whole`.
     pub fn is_whole(self) -> bool {
         self.part == self.whole
     }

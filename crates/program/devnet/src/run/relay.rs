@@ -13,13 +13,11 @@ use crate::Error;
 
 /// How long to wait for the relay to start responding.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The interval for polling the relay during startup.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running `phalanx relay`. Killed when dropped.
 pub(super) struct Relay {
     url: Url,
-    /// The address on which the relay listens for nodes.
     pub(super) address: SocketAddr,
     /// The relay's libp2p peer ID.
     pub(super) identity: String,
@@ -69,7 +67,6 @@ impl Relay {
         Ok(Relay { url, address: addresses[0], identity, _process: process })
     }
 
-    /// Returns the HTTP URL from which nodes fetch the relay's addresses.
     pub(super) fn url(&self) -> Url {
         self.url.clone()
     }

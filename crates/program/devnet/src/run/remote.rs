@@ -18,7 +18,6 @@ use crate::inclusion::{BeaconNode, ExpectedDuty, Inclusion};
 pub(super) const LAG: u64 = 4;
 /// The text in the devnet's final report that lists what cannot be observed from a real chain's blocks.
 pub(super) const NOT_OBSERVED: &str = "aggregates, contributions, builder registrations, which blocks came from builders, and arrival times (not visible in blocks)";
-/// The timeout for each beacon node request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of recent slots whose duties and blocks are kept.
 const SLOTS_KEPT: u64 = 256;
@@ -27,7 +26,6 @@ const SLOTS_KEPT: u64 = 256;
 pub(crate) struct Remote {
     node: BeaconNode,
     inclusion: Inclusion,
-    /// The cluster's validators.
     own: BTreeMap<ValidatorIndex, GroupKey>,
     /// The voluntary exits that the devnet has requested and expects to see on the chain, each with the slot of the request.
     exits: BTreeSet<(Slot, ValidatorIndex)>,
@@ -35,7 +33,6 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
-    /// Connects to a beacon node and fetches its chain's configuration.
     pub(super) async fn connect(url: Url) -> Result<Remote, Error> {
         let node = BeaconNode::connect(url, TIMEOUT).await?;
         let status = ChainStatus { head: Slot(0), justified: Epoch(0), finalized: Epoch(0) };

@@ -23,7 +23,6 @@ use super::{Options, ceremony, ports};
 use crate::Error;
 use crate::vc::UnsignedDataLog;
 
-/// The state of an operator replacement in progress.
 pub(super) enum Replacement {
     /// The key ceremony that creates key shares for the new set of operators is running.
     Ceremony(JoinHandle<Result<(PathBuf, Lock), Error>>),
@@ -37,7 +36,6 @@ pub(super) struct NextCluster {
     pub(super) nodes: Nodes,
     pub(super) signing: Signing,
     pub(super) files: Files,
-    /// The first epoch in which the new cluster signs.
     pub(super) first: Epoch,
 }
 

@@ -24,17 +24,11 @@ use crate::vc::Kind;
 /// The results of a devnet run: completed and missed duties, timings and problems. `Display` prints a table.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Whether the run was interrupted.
     pub interrupted: bool,
-    /// The number of nodes in the cluster.
     pub nodes: u8,
-    /// The number of validators in the cluster.
     pub validators: u64,
-    /// Whether the cluster used builders.
     pub builder: bool,
-    /// The slot duration in milliseconds.
     pub slot_ms: u64,
-    /// The first slot that the report covers.
     pub first: Slot,
     /// The duty totals over all completed slots.
     pub tally: Tally,
@@ -42,11 +36,9 @@ pub struct Report {
     pub missed: Vec<String>,
     /// A description of the duties that could not be observed on this chain, if any.
     pub not_observed: Option<&'static str>,
-    /// The chain's head and checkpoints at the end of the run.
     pub chain_status: ChainStatus,
     /// The duties for which the validator clients received different data to sign.
     pub disagreements: Vec<(Slot, Kind)>,
-    /// The slots in which the validator clients saw different heads.
     pub heads_that_differ: Vec<Slot>,
     /// Messages about other problems, such as nodes that exited unexpectedly.
     pub problems: Vec<String>,
@@ -109,7 +101,6 @@ impl Report {
         blocks.fees_right.is_whole() && (has_none || !sees_builders || self.builder == (blocks.blinded > 0))
     }
 
-    /// Returns the number of slashable messages that the chain received.
     pub fn slashable(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.slashable)
     }
@@ -120,7 +111,6 @@ impl Report {
         self.checks.as_ref().map_or(0, |checks| checks.counts.other_fork)
     }
 
-    /// Returns the number of messages that the chain rejected.
     pub fn rejected(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.rejected)
     }

@@ -12,9 +12,7 @@ pub enum SignedBy {
     /// A validator client holds each node's key shares and signs with them. Every node has its own client.
     #[default]
     Client,
-    /// Each node signs with its own keystores.
     Own,
-    /// Each node uses a remote signer.
     RemoteSigner,
     /// Each node splits its validators between a validator client, its own keystores and a remote signer.
     Mixed,

@@ -12,7 +12,6 @@ use crate::Error;
 use crate::remote_signer::SigningServer;
 use crate::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 
-/// The validator clients and remote signers of a cluster.
 pub(super) struct Signing {
     pub(super) clients: Vec<ValidatorClient>,
     signers: Vec<SigningServer>,
@@ -70,7 +69,6 @@ impl Signing {
             .collect()
     }
 
-    /// Stops the validator clients.
     pub(super) async fn stop(self) {
         for client in self.clients {
             client.stop().await;

@@ -14,7 +14,6 @@ const MISSED_KEPT: usize = 100_000;
 /// The maximum number of slots with missing sync committee signatures that the report lists.
 const SYNC_GAPS_KEPT: usize = 64;
 
-/// The totals for one kind of duty over a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Duties {
     /// How many duties of this kind the cluster's validators should have performed during the run.
@@ -33,35 +32,29 @@ pub struct Duties {
 /// A duty whose message never reached the chain, or a block that arrived too late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missed {
-    /// The duty's slot and kind.
     pub duty: Duty,
     /// The validator, if it is known.
     pub validator: Option<ValidatorIndex>,
 }
 
-/// Counts of the blocks that the cluster proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Blocks {
     /// The number of blinded blocks, which came from a builder.
     pub blinded: u64,
     /// The number of unblinded blocks, which a beacon node built locally.
     pub full: u64,
-    /// The total number of blobs in the cluster's blocks.
     pub blobs: u64,
-    /// The fraction of the cluster's proposed blocks that have its configured fee recipient.
     pub fees_right: Fraction,
 }
 
 /// The duty totals over all completed slots of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The number of slots tallied.
     pub slots: u64,
     /// The totals for each kind of duty. Kinds with no duties are omitted.
     pub duties: BTreeMap<DutyKind, Duties>,
     /// Statistics on the blocks that the cluster proposed: how many were blinded, their blobs, and how many had the right fee recipient.
     pub blocks: Blocks,
-    /// The fraction of sync committee signatures included in blocks.
     pub sync_bits: Fraction,
     /// The slots with missing sync committee signatures, each with the fraction of the expected signatures that was included. Holds at most
     /// `SYNC_GAPS_KEPT` slots.
@@ -72,7 +65,6 @@ pub struct Tally {
     pub wrong_votes: Option<WrongVotes>,
     /// The missed duties, up to `MISSED_KEPT` of them. Any further misses are still counted in the other fields.
     pub missed: Vec<Missed>,
-    /// The number of missed duties in each slot that has any.
     pub missed_by_slot: BTreeMap<Slot, u64>,
     /// The slots whose blocks count as missed, because they arrived after attestations were due.
     pub late_blocks: BTreeSet<Slot>,
@@ -108,7 +100,6 @@ impl Duties {
 }
 
 impl Tally {
-    /// Returns the number of missed duties of all kinds.
     pub fn missed_count(&self) -> u64 {
         self.duties.values().map(Duties::missed).sum()
     }

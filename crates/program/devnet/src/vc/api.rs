@@ -14,9 +14,7 @@ use url::Url;
 /// The `Accept` header that Lodestar sends: SSZ preferred, JSON accepted.
 const SSZ_PREFERRED: &str = "application/octet-stream;q=1,application/json;q=0.9";
 const CONSENSUS_VERSION: &str = "eth-consensus-version";
-/// The chunk size for request bodies.
 const CHUNK_BYTES: usize = 16 << 10;
-/// The maximum response size.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// Why a validator client's request or duty failed.
@@ -25,15 +23,8 @@ pub enum Failure {
     /// The node did not respond.
     #[error("{0}")]
     Transport(#[from] reqwest::Error),
-    /// The node responded with an error status.
     #[error("status {status}: {message}")]
-    Refused {
-        /// The HTTP status code.
-        status: u16,
-        /// The node's error message, or the start of its response body.
-        message: String,
-    },
-    /// The node's response is invalid.
+    Refused { status: u16, message: String },
     #[error("unusable response: {0}")]
     InvalidResponse(String),
     /// The validator client itself refused or was unable to perform the operation.
@@ -41,7 +32,6 @@ pub enum Failure {
     Own(String),
 }
 
-/// An HTTP client for one node's validator API.
 #[derive(Clone, Debug)]
 pub(super) struct Api {
     base: Url,
@@ -61,7 +51,6 @@ impl Api {
         Api { base, http, timeout }
     }
 
-    /// Returns this client with a different request timeout.
     pub(super) fn with_timeout(self, timeout: Duration) -> Api {
         Api { timeout, ..self }
     }
@@ -80,7 +69,6 @@ impl Api {
         read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await
     }
 
-    /// Sends a GET request and decodes the container in the SSZ or JSON response.
     pub(super) async fn get_container<T>(
         &self,
         path: &str,
@@ -119,7 +107,6 @@ impl Api {
         read_response(with_body(request, "application/octet-stream", ssz)).await.map(drop)
     }
 
-    /// Posts JSON and returns the `data` field of the JSON response.
     pub(super) async fn post_for_data<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -128,7 +115,6 @@ impl Api {
         data(&self.post(path, body).await?)
     }
 
-    /// Posts JSON and returns the duties in the JSON response, with their dependent root.
     pub(super) async fn post_for_duties<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -142,7 +128,6 @@ impl Api {
         Ok(read_response(with_body(request, "application/json", json(body)?)).await?.1)
     }
 
-    /// Posts JSON and ignores the response body.
     pub(super) async fn submit_json(
         &self,
         path: &str,
@@ -153,7 +138,6 @@ impl Api {
         read_response(with_body(request, "application/json", json(body)?)).await.map(drop)
     }
 
-    /// Posts SSZ and ignores the response body.
     pub(super) async fn submit_ssz(
         &self,
         path: &str,
@@ -164,7 +148,6 @@ impl Api {
         read_response(with_body(request, "application/octet-stream", body)).await.map(drop)
     }
 
-    /// Opens a server-sent event stream.
     pub(super) async fn stream(&self, path: &str) -> Result<Response, Failure> {
         let request = self.http.get(self.url(path)).header("accept", "text/event-stream");
         Ok(request.header("cache-control", "no-cache").send().await?.error_for_status()?)
@@ -187,7 +170,6 @@ impl Api {
     }
 }
 
-/// Duties with their dependent root.
 #[derive(Clone, Debug, serde::Deserialize)]
 pub(super) struct Dependent<T> {
     pub(super) dependent_root: Root,
@@ -236,7 +218,6 @@ async fn read_response(request: RequestBuilder) -> Result<(Form, Bytes), Failure
     Err(Failure::Refused { status: status.as_u16(), message })
 }
 
-/// Decodes the container in a response body, from SSZ or JSON according to `form`.
 pub(super) fn container<T>(
     form: &Form,
     body: &[u8],
@@ -259,7 +240,6 @@ fn raw_data(body: &[u8]) -> Result<&[u8], Failure> {
     Ok(response.data.get().as_bytes())
 }
 
-/// Parses the `data` field of a JSON response.
 fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     #[derive(serde::Deserialize)]
     struct Data<T> {
@@ -268,7 +248,6 @@ fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     whole(body).map(|response: Data<T>| response.data)
 }
 
-/// Parses an entire JSON response.
 fn whole<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(body).map_err(|why| Failure::InvalidResponse(why.to_string()))
 }

@@ -207,7 +207,6 @@ async fn announce(session: &Arc<Session>) {
     }
 }
 
-/// Subscribes to the attestation subnets for the epoch's duties.
 async fn subscribe(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let duties = session.client.duties().attesters(epoch).unwrap_or_default().duties;
     let subscription = |duty: AttesterDuty| {
@@ -254,7 +253,6 @@ fn report(what: &str, result: Result<(), Failure>) {
 }
 
 impl Session {
-    /// The sync committee period of an epoch.
     pub(super) fn period_of(&self, epoch: Epoch) -> u64 {
         epoch.0 / self.spec.epochs_per_sync_committee_period
     }

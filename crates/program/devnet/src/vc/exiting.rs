@@ -12,7 +12,6 @@ use super::api::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Signs an exit and submits it to the node.
 pub(super) async fn exit(session: &Session, message: VoluntaryExit) -> Result<(), Failure> {
     let unknown = || Failure::Own(format!("no validator {}", message.validator_index));
     let key = GroupKey(*session.validators().get(&message.validator_index).ok_or_else(unknown)?);

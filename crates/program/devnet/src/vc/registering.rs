@@ -9,7 +9,6 @@ use eth::{Container, PublicKeyBytes, SignedValidatorRegistration, ValidatorRegis
 use super::Session;
 use super::api::Failure;
 
-/// The gas limit in builder registrations and proposer preferences.
 pub(super) const GAS_LIMIT: u64 = 60_000_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 

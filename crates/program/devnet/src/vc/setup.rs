@@ -77,7 +77,6 @@ pub(super) async fn load_validators(session: &Session) {
     .await;
 }
 
-/// Loads the indices of the validators.
 async fn find_validators(session: &Session) -> Result<(), Failure> {
     let keys = session.signer.validators();
     let ids: Vec<&PublicKeyBytes> = keys.iter().map(|key| &key.0).collect();
@@ -121,7 +120,6 @@ struct KnownKey {
     pubkey: PublicKeyBytes,
 }
 
-/// Adapts the chain's clock to the validator client's `Clock` trait.
 #[derive(Debug)]
 struct ChainClock(Clock);
 

@@ -12,11 +12,8 @@ const ROOTS_KEPT: usize = 8192;
 /// The kind of data that a validator client received to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Attestation data.
     Attestation,
-    /// An unsigned beacon block to propose.
     Block,
-    /// A committee's aggregate.
     Aggregate(CommitteeIndex),
     /// The head block root for a sync committee message. It does not go through consensus, so a client that sees a block late may have a
     /// different one.
@@ -37,7 +34,6 @@ pub struct UnsignedDataLog {
 }
 
 impl UnsignedDataLog {
-    /// Records that a client received data with this root to sign.
     pub fn note(&self, slot: Slot, kind: Kind, root: Root) {
         let mut roots = self.roots.lock();
         roots.entry((slot, kind)).or_default().insert(root);
@@ -56,12 +52,10 @@ impl UnsignedDataLog {
         roots.iter().flat_map(each).collect()
     }
 
-    /// Duties for which the clients received different data.
     pub fn disagreements(&self) -> Vec<(Slot, Kind)> {
         self.that_differ(|kind| kind != Kind::Head)
     }
 
-    /// Slots in which the clients received different heads.
     pub fn heads_that_differ(&self) -> Vec<Slot> {
         self.that_differ(|kind| kind == Kind::Head).into_iter().map(|(slot, _)| slot).collect()
     }

@@ -32,7 +32,6 @@ use tokio::net::TcpListener;
 const NETWORK: Root = Root([7; 32]);
 const PROOF: SignatureBytes = SignatureBytes([3; 96]);
 
-/// Validators with their whole keys, and one node's shares.
 struct Lock {
     validators: Vec<(GroupKey, ShareKey)>,
     shares: Vec<SecretKey>,
@@ -81,7 +80,6 @@ fn vote(target: u64) -> Message {
     Message::Duty(Signed::Attestation { data: data(target), validator: None, committee: CommitteeIndex(0) })
 }
 
-/// A new ledger's permit for these validators to sign this.
 fn permit(validators: &[(GroupKey, ShareKey)], what: Signable, signing_root: Root) -> SigningPermit {
     let (place, keys) = (tempfile::tempdir().expect("a directory"), validators.iter().map(|(key, _)| *key));
     let owner = Owner { genesis_validators_root: NETWORK, lock_hash: Root::ZERO, validators: keys.collect() };
@@ -97,7 +95,6 @@ fn permit(validators: &[(GroupKey, ShareKey)], what: Signable, signing_root: Roo
     SqliteStore::permit_to_sign(&mut ledger, request).expect("it is open")
 }
 
-/// Every validator of the lock is to sign this.
 fn order(lock: &Lock, message: &Message, timeout: Duration) -> SigningOrder {
     let (spec, until) = (spec(), Instant::now() + timeout);
     let wanted = lock.validators.iter().map(|(key, _)| (*key, message.clone()));
@@ -299,7 +296,6 @@ async fn post(lock: &Lock, server: &SigningServer, accept: &str, body: &Value) -
     (response.status().as_u16(), response.text().await.expect("text"))
 }
 
-/// A request as the API's definition has it.
 fn sound() -> Value {
     let fork = json!({ "previous_version": "0x05000001", "current_version": "0x06000001", "epoch": "0" });
     json!({

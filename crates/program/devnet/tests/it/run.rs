@@ -85,7 +85,6 @@ fn stubborn(directory: &Path) -> String {
     script.display().to_string()
 }
 
-/// Processes with an argument in a directory.
 fn running_in(directory: &Path) -> usize {
     let directory = directory.display().to_string();
     let processes = std::fs::read_dir("/proc").expect("Linux").filter_map(Result::ok);

@@ -168,7 +168,6 @@ async fn two_clients_with_the_same_keys_sign_nothing_slashable() {
     assert_eq!((counts.signatures_wrong, counts.slashable), (0, 0));
 }
 
-/// The values of a field of all items of a request's body.
 fn values(body: &Value, field: &str) -> Vec<String> {
     let items = body.as_array().expect("a list");
     items.iter().map(|item| item[field].as_str().expect("text").to_owned()).collect()

@@ -6,7 +6,6 @@ use super::*;
 
 const DAY: u64 = 225;
 
-/// The time of the reports, early on the fourth day.
 const NOW: u64 = 3 * DAY + 10;
 
 /// The accounts of two validators. In every tenth epoch the first has a block.

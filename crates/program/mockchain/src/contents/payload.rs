@@ -46,11 +46,9 @@ impl Filling {
     }
 }
 
-/// The inputs from which the payload of a block is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadPlan {
     pub(crate) slot: Slot,
-    /// The parent root of the payload's beacon block.
     pub(crate) parent_root: Root,
     pub(crate) payload: Payload,
     pub(crate) filling: Filling,
@@ -86,7 +84,6 @@ impl PayloadPlan {
         SignedExecutionPayloadBid { message, signature }
     }
 
-    /// Returns the payload envelope for a block, the form in which the payload is signed and published.
     pub(crate) fn envelope(&self, block_root: Root) -> ExecutionPayloadEnvelope {
         ExecutionPayloadEnvelope {
             payload: self.payload(),

@@ -9,7 +9,6 @@ use crate::constants::BASE_FEE_PER_GAS_WEI;
 
 /// The EIP-1559 transaction type.
 const DYNAMIC_FEE_TYPE: u8 = 2;
-/// The gas that a plain transfer takes.
 const GAS: u64 = 21_000;
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
@@ -26,7 +25,6 @@ impl Transfer {
         u128::from(self.gwei) * WEI_PER_GWEI
     }
 
-    /// Returns the transaction hash, as an execution client computes it.
     pub(crate) fn hash(self) -> Hash32 {
         Hash32(Keccak256::digest(self.to_bytes()).into())
     }

@@ -24,11 +24,8 @@ pub struct SlotOutcome {
     pub wrong_votes: WrongVotes,
     /// The head root that a correct attestation contains: the last canonical block at or before this slot.
     pub right_head: Option<Root>,
-    /// For each attestation aggregator in this slot, whether its aggregate arrived.
     pub aggregates: Vec<AggregateOutcome>,
-    /// The members of the sync committee that signs in this slot.
     pub sync_members: Vec<SyncMemberOutcome>,
-    /// For each sync committee aggregator in this slot, whether its contribution arrived.
     pub contributions: Vec<ContributionOutcome>,
     /// How many sync committee signatures the next slot's block includes. `None` if that slot has no canonical block, which is not the
     /// members' fault.
@@ -44,11 +41,8 @@ pub struct SlotOutcome {
 /// Counts of incorrect attestations, by which field is wrong. One attestation may count in several fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WrongVotes {
-    /// The number of attestations with a wrong head.
     pub head: u64,
-    /// The number of attestations with a wrong target.
     pub target: u64,
-    /// The number of attestations with a wrong source.
     pub source: u64,
 }
 
@@ -78,7 +72,6 @@ pub struct PayloadVoterOutcome {
 /// The outcome of one validator's attester duty: whether the attestation arrived, and whether a block included it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AttesterOutcome {
-    /// The validator that had to attest.
     pub validator: ValidatorIndex,
     /// The attestation, if it arrived.
     pub attested: Option<Attested>,
@@ -95,7 +88,6 @@ pub struct AttesterOutcome {
 /// arrived, there is a single outcome with `aggregator: None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AggregateOutcome {
-    /// The beacon committee whose attestations were to be aggregated.
     pub committee: CommitteeIndex,
     /// The aggregator, if it is known.
     pub aggregator: Option<ValidatorIndex>,
@@ -107,9 +99,7 @@ pub struct AggregateOutcome {
 /// signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncMemberOutcome {
-    /// The sync committee member that had to sign in this slot.
     pub validator: ValidatorIndex,
-    /// The number of sync committee positions that the validator holds.
     pub positions: usize,
     /// The validator's sync committee message for this slot, if it arrived.
     pub signed: Option<SyncSigned>,

@@ -3,12 +3,10 @@
 
 use eth::{Address, Epoch, Root, Slot, ValidatorIndex};
 
-/// A validator's attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attested {
     /// When the attestation arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The attested head block root.
     pub head: Root,
 }
 
@@ -19,38 +17,29 @@ pub struct Proposed {
     pub arrived_ns: i64,
     /// When the chain had verified the block and could announce it as the head, in nanoseconds after the slot's start.
     pub imported_ns: i64,
-    /// The block root.
     pub root: Root,
-    /// The index of the validator that proposed the block.
     pub proposer: ValidatorIndex,
     /// The fee recipient; the zero address if the proposer's client sent none.
     pub fee_recipient: Address,
     /// True if the block was submitted blinded. From Gloas on, also true if the block contains an external builder's bid. A self-built
     /// Gloas block does not count.
     pub blinded: bool,
-    /// The number of blobs in the block.
     pub blobs: usize,
 }
 
-/// An aggregate of a committee's attestations from one aggregator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aggregated {
     /// When the aggregate arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The attested head block root.
     pub head: Root,
-    /// The number of attestations in the aggregate.
     pub voters: usize,
-    /// The number of committee members.
     pub committee_length: usize,
 }
 
-/// A sync committee member's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncSigned {
     /// When the message arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head block root that the member signed.
     pub head: Root,
 }
 
@@ -59,9 +48,7 @@ pub struct SyncSigned {
 pub struct Contributed {
     /// When the contribution arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head block root that the members signed.
     pub head: Root,
-    /// The number of subcommittee positions that the contribution covers.
     pub positions: usize,
 }
 
@@ -70,16 +57,13 @@ pub struct Contributed {
 pub struct Registered {
     /// When the registration arrived, in nanoseconds after the epoch's start.
     pub arrived_ns: i64,
-    /// The fee recipient address that the validator asks builders to pay.
     pub fee_recipient: Address,
-    /// The requested gas limit.
     pub gas_limit: u64,
 }
 
 /// The log entry for a voluntary exit that the mock chain accepted: when it arrived, was included in a block, and takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exited {
-    /// The slot in which the exit arrived.
     pub arrived: Slot,
     /// The slot of the first block that included the exit.
     pub included: Option<Slot>,
@@ -92,9 +76,7 @@ pub struct Exited {
 pub struct Revealed {
     /// When the payload arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The root of the payload's beacon block.
     pub block: Root,
-    /// Whether the payload came from a builder.
     pub by_builder: bool,
 }
 
@@ -103,7 +85,6 @@ pub struct Revealed {
 pub struct PayloadVoted {
     /// When the payload attestation arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The root of the block whose payload is attested.
     pub block: Root,
     /// Whether the payload attestation says that the payload arrived in time.
     pub is_there: bool,
@@ -116,6 +97,5 @@ pub struct Preferred {
     pub arrived_ns: i64,
     /// The index of the validator that signed these preferences for its upcoming block proposal.
     pub validator: ValidatorIndex,
-    /// The requested fee recipient.
     pub fee_recipient: Address,
 }

@@ -42,7 +42,6 @@ impl AggregatePool {
         }
     }
 
-    /// Drops the aggregates of all slots before `slot`.
     pub(crate) fn forget_before(&mut self, slot: Slot) {
         self.votes = self.votes.split_off(&slot);
     }

@@ -14,7 +14,6 @@ pub(crate) struct PayloadPool {
 }
 
 impl PayloadPool {
-    /// Adds a payload attestation with a valid signature.
     pub(crate) fn add(
         &mut self,
         validator: ValidatorIndex,

@@ -16,7 +16,6 @@ pub(crate) struct SyncPool {
     contributions: BTreeMap<(Slot, Root), BTreeMap<SubcommitteeIndex, Part>>,
 }
 
-/// The signatures of some members of a subcommittee.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     /// The signers' positions within the subcommittee, in ascending order.
@@ -45,13 +44,11 @@ impl SyncPool {
         }
     }
 
-    /// Drops the sync committee messages and contributions for slots before `slot`.
     pub(crate) fn forget_before(&mut self, slot: Slot) {
         self.messages = self.messages.split_off(&(slot, Root::ZERO));
         self.contributions = self.contributions.split_off(&(slot, Root::ZERO));
     }
 
-    /// Whether the pool has any sync committee message for `slot` that signs the block `root`.
     pub(crate) fn has_messages(&self, slot: Slot, root: Root) -> bool {
         self.messages.contains_key(&(slot, root))
     }

@@ -2,7 +2,6 @@
 
 use eth::{CommitteeIndex, Preset, Slot, ValidatorIndex};
 
-/// The committees of an epoch.
 #[derive(Debug)]
 pub(crate) struct Committees {
     first_slot: u64,
@@ -46,7 +45,6 @@ impl Committees {
         made
     }
 
-    /// Committees in each slot.
     pub(crate) fn per_slot(&self) -> u64 {
         self.per_slot
     }

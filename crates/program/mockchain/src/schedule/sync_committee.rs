@@ -15,7 +15,6 @@ impl SyncCommittee {
         SyncCommittee { positions }
     }
 
-    /// The members by position.
     pub(crate) fn positions(&self) -> &[ValidatorIndex] {
         &self.positions
     }
@@ -37,12 +36,10 @@ impl SyncCommittee {
         self.positions.chunks(self.subcommittee_size()).nth(at)
     }
 
-    /// Iterates over the indices of the four sync subcommittees.
     pub(crate) fn subcommittees() -> impl Iterator<Item = SubcommitteeIndex> {
         (0..SYNC_SUBCOMMITTEES).map(SubcommitteeIndex)
     }
 
-    /// Returns the number of positions in a subcommittee.
     pub(crate) fn subcommittee_size(&self) -> usize {
         self.positions.len() / SYNC_SUBCOMMITTEES as usize
     }

@@ -41,7 +41,6 @@ fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, 
     Ok((consensus_version(fork), json_body(response)).into_response())
 }
 
-/// Queues the posted deposits, standing in for the deposit contract.
 pub(super) async fn deposit(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let top_ups = validation::deposits(&chain, read_json(&body)?).await?;
     Ok(data(json!({ "top_ups": top_ups })))

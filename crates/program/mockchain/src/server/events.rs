@@ -127,7 +127,6 @@ async fn until_seen(chain: &Served, block: Root) {
     }
 }
 
-/// Builds a `head` event for the block that this beacon node currently sees as its head.
 fn head(chain: &Served) -> Event {
     let state = chain.state();
     state.head_event(state.head_at(&chain.node(), chain.now_ns()))

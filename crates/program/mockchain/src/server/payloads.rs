@@ -17,7 +17,6 @@ use super::reply::{ErrorReply, consensus_version, is_ssz, json_body, read_json, 
 use crate::state::{BlobSource, ReceivedPayload};
 use crate::validation;
 
-/// The header that says whether a published payload includes its blobs.
 const BLOBS_INCLUDED: &str = "eth-blob-data-included";
 
 /// Returns the unsigned payload envelope of a block that this beacon node produced.

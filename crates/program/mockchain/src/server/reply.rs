@@ -10,11 +10,9 @@ use serde_json::{Value, json};
 
 use super::super::rejection::Rejection;
 
-/// The header that names the fork of a body.
 pub(super) const CONSENSUS_VERSION: &str = "eth-consensus-version";
 const OCTET_STREAM: &str = "application/octet-stream";
 
-/// Builds a JSON response of the form `{"data": …}`.
 pub(super) fn data(data: impl Serialize) -> Response {
     axum::Json(json!({ "data": data })).into_response()
 }
@@ -24,22 +22,18 @@ pub(super) fn state_data(data: impl Serialize) -> Response {
     axum::Json(json!({ "execution_optimistic": false, "finalized": false, "data": data })).into_response()
 }
 
-/// Builds a response with an arbitrary JSON body.
 pub(super) fn json_body(body: Value) -> Response {
     axum::Json(body).into_response()
 }
 
-/// Sets `execution_optimistic` to true in the JSON of a response or an event.
 pub(super) fn optimistic(json: &str) -> String {
     json.replace(r#""execution_optimistic":false"#, r#""execution_optimistic":true"#)
 }
 
-/// The header that names the fork.
 pub(super) fn consensus_version(fork: Fork) -> [(HeaderName, &'static str); 1] {
     [(HeaderName::from_static(CONSENSUS_VERSION), fork.name())]
 }
 
-/// Builds a response with an SSZ body.
 pub(super) fn ssz(bytes: Vec<u8>) -> Response {
     ([(header::CONTENT_TYPE, OCTET_STREAM)], bytes).into_response()
 }
@@ -49,13 +43,11 @@ pub(super) fn read_json<T: DeserializeOwned>(body: &Bytes) -> Result<T, ErrorRep
     serde_json::from_slice(body).map_err(|why| ErrorReply::bad_request(format!("invalid body: {why}")))
 }
 
-/// Whether a body is SSZ.
 pub(super) fn is_ssz(headers: &HeaderMap) -> bool {
     text(headers, header::CONTENT_TYPE.as_str())
         .is_some_and(|kind| kind.trim_start().starts_with(OCTET_STREAM))
 }
 
-/// Whether a client prefers SSZ.
 pub(super) fn wants_ssz(headers: &HeaderMap) -> bool {
     let Some(accept) = text(headers, header::ACCEPT.as_str()) else { return false };
     let liking = |kind: &str| accept.split(',').filter_map(|part| weight(part, kind)).fold(0.0, f32::max);

@@ -104,7 +104,6 @@ pub(super) async fn committees(
     Ok(state_data(places.map(describe).collect::<Vec<Value>>()))
 }
 
-/// Returns the sync committee of the requested epoch, which defaults to the current one.
 pub(super) async fn sync_committees(
     State(chain): Api,
     Path(id): Path<String>,

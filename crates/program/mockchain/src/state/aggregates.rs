@@ -145,7 +145,6 @@ impl ChainState {
         Ok(())
     }
 
-    /// Aggregates the committee's attestations for `data_root` that this beacon node has received.
     pub(crate) fn aggregate(
         &self,
         node: &BeaconNode,

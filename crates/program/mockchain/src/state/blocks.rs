@@ -27,14 +27,12 @@ pub(crate) struct Arrival<'a> {
     pub(crate) verified_ns: i64,
     pub(crate) signed: &'a SignedProposal,
     pub(crate) content: &'a Content,
-    /// Whether the block was submitted blinded.
     pub(crate) blinded: bool,
 }
 
 /// All signatures in a block, each as a `Claim`: the signature with the public keys and signing root to verify it against. They are
 /// verified before the rest of the block is checked.
 pub(crate) struct BlockClaims {
-    /// The proposer's signature over the block.
     block: Claim,
     /// The proposer's RANDAO reveal, a signature over the epoch.
     randao: Claim,
@@ -51,7 +49,6 @@ pub(crate) struct BlockClaims {
     payload_votes: Vec<Option<Claim>>,
 }
 
-/// Which of a block's signatures are valid.
 pub(crate) struct BlockChecks {
     block: bool,
     randao: bool,

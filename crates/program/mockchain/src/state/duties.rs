@@ -7,7 +7,6 @@ use super::super::rejection::Rejection;
 use super::ChainState;
 
 impl ChainState {
-    /// The validators that have to attest in a slot.
     pub(crate) fn attesters(&self, slot: Slot) -> Vec<ValidatorIndex> {
         let committees = self.committees(slot);
         committees.indices().flat_map(|committee| committees.members(slot, committee).to_vec()).collect()
@@ -37,7 +36,6 @@ impl ChainState {
         Ok(validators.iter().filter_map(duty).collect())
     }
 
-    /// The proposers of an epoch.
     pub(crate) fn proposer_duties(&self, now_ns: i64, epoch: Epoch) -> Result<Vec<ProposerDuty>, Rejection> {
         self.check_duty_epoch(now_ns, epoch)?;
         let first = self.spec.first_slot(epoch).0;

@@ -7,7 +7,6 @@ use super::super::tree::Block;
 use super::ChainState;
 
 impl ChainState {
-    /// The hash of the latest payload on the head's branch.
     pub(crate) fn latest_payload(&self) -> Hash32 {
         let head = self.tree.head();
         if head.has_payload() { head.execution.hash } else { head.execution_parent.hash }

@@ -16,7 +16,6 @@ use super::super::rejection::Rejection;
 use super::ChainState;
 use super::message::{Claim, Taken, ValidatorMessage, holding};
 
-/// A voluntary exit, and the blocks that included it.
 #[derive(Debug)]
 pub(super) struct Exit {
     signed: SignedVoluntaryExit,
@@ -96,7 +95,6 @@ impl ChainState {
         Epoch(epoch.0.saturating_add(1 + self.scenario.exit_lookahead_epochs))
     }
 
-    /// Schedules the validator's exit, and returns its exit epoch.
     pub(super) fn initiate_exit(&mut self, validator: ValidatorIndex, now: Epoch) -> Epoch {
         let exit_epoch = self.exit_epoch_after(now);
         self.schedule.leave(validator, exit_epoch);
@@ -111,7 +109,6 @@ impl ChainState {
         waiting.map(|(_, exit)| exit.signed).take(EXITS).collect()
     }
 
-    /// Whether a block on the branch of `tip` has included a validator's exit.
     pub(super) fn is_leaving(&self, validator: ValidatorIndex, tip: &Root) -> bool {
         let blocks = self.exits.get(&validator).map(|exit| &exit.blocks[..]).unwrap_or_default();
         blocks.iter().any(|block| self.tree.is_on_branch(block, tip))

@@ -11,7 +11,6 @@ use super::ChainState;
 
 /// A signed message from a validator, which the chain can validate and add to its state.
 pub(crate) trait ValidatorMessage {
-    /// Describes the message for the message log.
     fn name(&self) -> String;
 
     /// Returns the signatures in this message, each as a `Claim` with the public keys and signing root to verify it against. Fails if the

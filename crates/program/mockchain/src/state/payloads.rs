@@ -27,7 +27,6 @@ pub(crate) struct ReceivedPayload {
 
 /// Whether an execution payload's blobs were submitted with it, or must come from the beacon node that built the block.
 pub(crate) enum BlobSource {
-    /// The blobs and their proofs were submitted with the payload.
     Included((CellProofs, Blobs)),
     /// The payload was submitted without blobs to the beacon node with this number. It is accepted only if that node built the block, and
     /// so already has the blobs.
@@ -100,7 +99,6 @@ impl ValidatorMessage for ReceivedPayload {
 }
 
 impl ChainState {
-    /// Checks that a payload matches the bid in its block, and returns that block.
     fn check_promised(&self, received: &ReceivedPayload) -> Result<&Block, Rejection> {
         let (message, root) = (&received.signed.message, received.block());
         let block = self.tree.block(&root).ok_or(Rejection::UnknownBlock(root))?;

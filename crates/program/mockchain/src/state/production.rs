@@ -17,10 +17,8 @@ use super::super::tree::Block;
 use super::ChainState;
 use super::message::Claim;
 
-/// The parameters of a client's request for a block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BlockRequest {
-    /// The beacon node that received the request.
     pub(crate) node: BeaconNode,
     pub(crate) slot: Slot,
     pub(crate) randao_reveal: SignatureBytes,

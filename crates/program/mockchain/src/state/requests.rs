@@ -19,7 +19,6 @@ pub(crate) struct PendingWithdrawal {
     withdrawable_epoch: Epoch,
 }
 
-/// A consolidation in the queue, as the Beacon API shows it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct PendingConsolidation {
     source_index: ValidatorIndex,

@@ -27,7 +27,6 @@ impl ChainState {
         Ok(Event::Slashing(validator))
     }
 
-    /// Applies the queued slashings when a block is added in `slot`.
     pub(super) fn apply_slashings(&mut self, slot: Slot) {
         for validator in std::mem::take(&mut self.waiting_slashings) {
             let Some(stake) = self.stakes.get_mut(validator.0 as usize) else { continue };

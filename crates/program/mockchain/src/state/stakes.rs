@@ -26,15 +26,12 @@ pub(crate) struct Stake {
     pub(crate) credentials: Hash32,
     pub(crate) balance: u64,
     pub(crate) effective: u64,
-    /// The epoch from which the validator is eligible for activation.
     pub(crate) eligible: Option<Epoch>,
     /// The total paid out to the validator's withdrawal address, in Gwei.
     pub(crate) withdrawn: u64,
-    /// The slot of the block that slashed the validator.
     pub(crate) slashed_in: Option<Slot>,
 }
 
-/// A deposit in the queue, as the Beacon API shows it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct PendingDeposit {
     #[serde(flatten)]
@@ -92,7 +89,6 @@ impl ChainState {
         Some(Epoch(exit.0.saturating_add(self.scenario.withdrawability_delay())))
     }
 
-    /// A validator's status in the Beacon API.
     pub(crate) fn status(&self, validator: ValidatorIndex, epoch: Epoch) -> Option<&'static str> {
         let stake = self.stake(validator)?;
         let has_begun = |first: Option<Epoch>| first.is_some_and(|first| first <= epoch);

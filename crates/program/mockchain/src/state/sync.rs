@@ -57,7 +57,6 @@ impl ValidatorMessage for SyncCommitteeMessage {
 }
 
 impl ChainState {
-    /// The signing root of a sync committee message.
     pub(super) fn sync_signing_root(&self, slot: Slot, block_root: Root) -> Root {
         signing_root(block_root, self.spec.domain(DomainType::SyncCommittee, self.spec.epoch_of(slot)))
     }
@@ -73,7 +72,6 @@ impl ChainState {
         }
     }
 
-    /// Aggregates the subcommittee's messages for `block_root` that this beacon node has received.
     pub(crate) fn contribution(
         &self,
         node: &BeaconNode,

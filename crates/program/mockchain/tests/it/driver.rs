@@ -27,11 +27,9 @@ pub(crate) struct Driver {
     pub(crate) spec: Spec,
     pub(crate) http: reqwest::Client,
     pub(crate) validators: u64,
-    /// The beacon node that gets the requests.
     pub(crate) target: Url,
 }
 
-/// A status and a JSON body.
 pub(crate) type Reply = (u16, Value);
 
 impl Driver {
@@ -56,7 +54,6 @@ impl Driver {
         Driver::start(Preset::Minimal, 16).await
     }
 
-    /// Adds a beacon node, which gets the requests from now on.
     pub(crate) async fn switch_to_new(&mut self, node: BeaconNode) -> Endpoint {
         let endpoint = self.chain.add_beacon_node(node).await.expect("loopback has a free port");
         self.target = endpoint.url();
@@ -68,7 +65,6 @@ impl Driver {
         self.clock.set(slot as i64 * SLOT_NS + thousandths * SLOT_NS / 1000);
     }
 
-    /// The fork in force.
     pub(crate) fn fork(&self) -> Fork {
         self.spec.fork_at(self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now_ns())))
     }
@@ -139,7 +135,6 @@ impl Driver {
         }
     }
 
-    /// The duties of a slot.
     pub(crate) async fn duties_at(&self, slot: u64) -> Vec<AttesterDuty> {
         let mut duties = self.duties(slot / self.spec.slots_per_epoch).await;
         duties.retain(|duty| duty.slot == Slot(slot));
@@ -171,13 +166,11 @@ impl Driver {
         self.sign(validator.0, epoch_root(epoch), DomainType::Randao, epoch)
     }
 
-    /// The block that is the head.
     pub(crate) async fn head(&self) -> Root {
         let (_, response) = self.get("eth/v1/beacon/blocks/head/root").await;
         response["data"]["root"].as_str().expect("a root").parse().expect("hex")
     }
 
-    /// A block made by the chain for the slot's proposer, signed by it.
     pub(crate) async fn block(&self, slot: u64, graffiti: u8) -> SignedProposal {
         self.signed(self.produce(slot, graffiti).await)
     }
@@ -220,7 +213,6 @@ impl Driver {
         read_response(request).await
     }
 
-    /// A complete slot: a block, then all attestations.
     pub(crate) async fn slot(&self, slot: u64) {
         self.at(slot, 10);
         if slot > 0 {

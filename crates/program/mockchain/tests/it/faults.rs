@@ -22,7 +22,6 @@ async fn after_two_slots() -> (Driver, Endpoint) {
     (driver, endpoint)
 }
 
-/// Complete slots at the chain's own beacon node.
 async fn go_on(driver: &mut Driver, slots: impl IntoIterator<Item = u64>) {
     let requested = std::mem::replace(&mut driver.target, driver.chain.url());
     for slot in slots {

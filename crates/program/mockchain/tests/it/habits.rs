@@ -6,7 +6,6 @@ use serde_json::json;
 
 use crate::driver::Driver;
 
-/// Sends the driver's requests to a new beacon node with the habits of this client.
 pub(crate) async fn switch_to(driver: &mut Driver, client: &str) -> Endpoint {
     let clients = Some(client.parse().expect("a client"));
     let endpoint = driver.switch_to_new(BeaconNode { clients, ..BeaconNode::default() }).await;

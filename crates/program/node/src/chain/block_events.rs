@@ -11,7 +11,6 @@ use telemetry::metrics::BlockMetrics;
 /// subscribes to the rest.
 pub(super) const TOPICS: [&str; 3] = ["block", "block_gossip", "chain_reorg"];
 
-/// The fields that the `block` and `block_gossip` events have in common.
 #[derive(Deserialize)]
 struct Block {
     slot: Slot,
@@ -20,7 +19,6 @@ struct Block {
 
 #[derive(Deserialize)]
 struct Reorganisation {
-    /// The depth of the reorg in slots, as the beacon node reports it.
     depth: Slot,
 }
 

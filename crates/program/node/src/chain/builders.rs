@@ -26,9 +26,7 @@ pub(crate) struct Builders {
     pub(crate) chosen_boost: Option<u64>,
     /// The minimum acceptable bid, in Gwei.
     pub(crate) min_bid: u64,
-    /// The builders in the operator's local settings.
     pub(crate) own: Vec<Builder>,
-    /// The builder list that the operators have agreed on.
     pub(crate) list: watch::Sender<BuilderList>,
 }
 
@@ -37,7 +35,6 @@ impl Builders {
         self.are_wanted.load(Ordering::Relaxed)
     }
 
-    /// Returns the current list of block builders that the cluster's operators have agreed on.
     pub(crate) fn list(&self) -> BuilderList {
         self.list.borrow().clone()
     }

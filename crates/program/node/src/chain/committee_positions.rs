@@ -34,7 +34,6 @@ pub(super) fn attestations_with_voters(
     Some(found)
 }
 
-/// The positions of the cluster's validators in one epoch's committees.
 pub(super) struct CommitteePositions {
     pub(super) dependent_root: Root,
     first_slot: Slot,
@@ -198,7 +197,6 @@ mod tests {
         bits.chunks(8).fold("0x".to_owned(), |text, bits| text + &format!("{:02x}", byte(bits)))
     }
 
-    /// A block with one aggregate, which has these committees of `slot`.
     fn block(slot: Slot, committees: &[bool], votes: &[bool]) -> Block {
         let aggregate = json!({
             "data": AttestationData { slot, ..AttestationData::default() }, "signature": SignatureBytes::default(),

@@ -123,7 +123,6 @@ impl ChainClient {
         true
     }
 
-    /// The cluster's validators whose signature for the duty is in the block.
     async fn signers_in(&self, block: &Block, duty: Duty) -> Result<BTreeSet<GroupKey>, beacon::Error> {
         let signers = match duty.kind {
             DutyKind::Proposer => vec![block.proposer()],

@@ -106,7 +106,6 @@ impl ChainClient {
         Input::Fetched { duty, value: wire::charon::value(&self.config.spec, content), info }
     }
 
-    /// Requests one beacon node's attestation data, for the checkpoints in it.
     pub(crate) async fn poll_checkpoints(self, source: BeaconNodeId, slot: Slot) -> Input {
         let data = self.fetch_attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
         if let Err(error) = &data {

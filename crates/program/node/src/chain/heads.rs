@@ -108,7 +108,6 @@ impl ChainClient {
         self.state.heads.0.lock().followed = Some(head);
     }
 
-    /// Returns how many reorganisations the beacon nodes have announced.
     pub(super) fn reorganisations(&self) -> u32 {
         self.state.heads.0.lock().reorganisations
     }
@@ -249,7 +248,6 @@ impl ChainClient {
         }
     }
 
-    /// Adopts `head`, announced by the beacon node `source`, as the head that this node follows.
     pub(crate) fn follow_head(&self, source: BeaconNodeId, head: Head) {
         self.config.client.follow_head(source.0.into(), head.root, head.is_optimistic);
         self.set_head(head);

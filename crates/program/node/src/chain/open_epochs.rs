@@ -7,7 +7,6 @@ use beacon::api::Dependent;
 use duty::DutyKind;
 use eth::{AttesterDuty, Epoch, ProposerDuty, PtcDuty, Root, Slot, SyncDuty};
 
-/// A beacon node's response for one kind of duty.
 #[derive(Clone)]
 pub(super) enum DutiesResponse {
     Attesters(Dependent<Vec<AttesterDuty>>),

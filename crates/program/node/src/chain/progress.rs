@@ -31,7 +31,6 @@ impl Progress {
         is_new
     }
 
-    /// Whether the validator is slashed on the chain.
     pub(crate) fn is_slashed(&self, validator: ValidatorIndex) -> bool {
         self.slashed.lock().contains(&validator)
     }

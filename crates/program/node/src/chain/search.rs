@@ -28,7 +28,6 @@ pub(super) enum SearchError {
     MissingCommittee(Slot),
 }
 
-/// What the block search keeps between requests.
 #[derive(Default)]
 pub(super) struct SearchState {
     /// The slots of each epoch in which the validators attest, with the count of reorgs at which they were fetched. Some beacon nodes load

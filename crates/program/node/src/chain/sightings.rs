@@ -15,7 +15,6 @@ use super::{ChainClient, inclusion};
 /// In how many slots a verification is tried while requests fail.
 const ATTEMPTS: usize = 3;
 
-/// A signature that is still to be verified.
 struct Claim {
     keys: Vec<PublicKeyBytes>,
     signing_root: Root,

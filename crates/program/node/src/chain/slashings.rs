@@ -24,7 +24,6 @@ const QUERIES_A_SLOT: u32 = 4;
 pub(super) struct SlashingWatch {
     /// The cluster's validators that appeared in a slashing event, each with the last slot in which its status is polled.
     suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
-    /// Notified on each slashing event.
     events: Notify,
     /// The recently slashed validators. They trigger the brake, which stops the cluster's other validators after a slashing.
     pub(super) recent: watch::Sender<BTreeSet<ValidatorIndex>>,

@@ -43,7 +43,6 @@ enum Batch {
     SyncMembers { until_epoch: Epoch, have_exited: bool },
 }
 
-/// The subscriptions sent to one beacon node, and whether it accepted them.
 #[derive(Default)]
 struct Sent {
     position: usize,

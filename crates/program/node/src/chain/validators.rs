@@ -142,7 +142,6 @@ impl ChainClient {
         BTreeMap::clone(&self.own_indices())
     }
 
-    /// Returns the cluster's validators by index, as far as the beacon nodes know them.
     pub(crate) fn own_indices(&self) -> Arc<BTreeMap<ValidatorIndex, GroupKey>> {
         Arc::clone(&self.state.validator_query.indices.lock())
     }

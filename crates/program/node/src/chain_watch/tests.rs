@@ -59,7 +59,6 @@ struct Mock {
     url: Url,
     spec: Arc<Mutex<Option<Spec>>>,
     finalized: Arc<Mutex<Epoch>>,
-    /// How many times the beacon node's genesis was requested.
     requested: watch::Sender<u32>,
 }
 
@@ -107,16 +106,13 @@ async fn respond(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, Stat
     Ok(Json(json!({ "data": data })))
 }
 
-/// The directory of a node, and its two beacon nodes.
 struct Scene {
     place: TempDir,
     first: Mock,
     second: Mock,
-    /// How many of them are main ones.
     main: usize,
 }
 
-/// A node that has started.
 struct Started {
     client: Client,
     chain: KnownChain,
@@ -134,7 +130,6 @@ impl Scene {
         ChainFile::of(&DataDirectory::at(self.place.path()))
     }
 
-    /// Returns a link to a mock keeper that stores whatever it is sent.
     fn keeper(&self) -> Link {
         let file = self.file();
         Link::new(move |request| {

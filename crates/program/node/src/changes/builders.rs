@@ -6,7 +6,6 @@ use reconfiguration::builders::{BuilderReport, PeerReports};
 
 use super::context::Context;
 
-/// Returns the builder configuration that this node reports to its peers.
 pub(super) fn own_report(context: &Context) -> BuilderReport {
     let builders = &context.chain.config.builders;
     BuilderReport::new(builders.list(), &builders.own)

@@ -52,7 +52,6 @@ enum Finished {
 
 /// How one attempt at the key ceremony ended, and whether another will follow.
 enum Outcome {
-    /// The ceremony gave this node the new cluster lock.
     NewLock,
     /// This attempt failed, but the key ceremony is not over. Another attempt is scheduled to resume it.
     Retry,
@@ -290,8 +289,7 @@ async fn take_part(
     Ok(Finished::Left(last_epoch_in_ledger(&context).await))
 }
 
-/// Returns the last epoch in which the slashing protection database (the ledger) lets the current key shares sign. Returns `None` if it has
-/// no such limit or the query fails.
+/// Returns the last epoch in which the ledger lets the current key shares sign. Returns `None` if it has no such limit or the query fails.
 async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     let handover = context.ledger.promised_handover().await.ok().flatten()?;
     Some(handover.last_epoch)
@@ -332,7 +330,6 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     }
 }
 
-/// Logs the ceremony's progress, and updates its text in the status.
 fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
     match progress {
         Progress::Waiting { stage, missing } => {

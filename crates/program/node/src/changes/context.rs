@@ -44,7 +44,6 @@ pub(crate) struct Context {
     pub(crate) unconfined_reason: Option<UnconfinedReason>,
     pub(crate) proofs: KnownProofs,
     pub(crate) peer_reports: PeerReports,
-    /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,
     /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports show that this operator has
     /// been removed.
@@ -52,7 +51,6 @@ pub(crate) struct Context {
     /// Status text that describes what the node is waiting for after a ceremony, such as the switch to the new cluster lock.
     pub(crate) waiting: Mutex<Option<String>>,
     pub(crate) status: Arc<Status>,
-    /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
     /// Passes signed validator registrations to the task that keeps the validators' fee recipients up to date. Each node of the cluster,
     /// including this one, has its own queue, so that no sender can crowd out another.

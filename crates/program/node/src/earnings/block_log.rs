@@ -16,7 +16,6 @@ use crate::chain::ChainClient;
 pub(crate) struct BlockLog {
     pub(super) chain: ChainClient,
     pub(super) file: HistoryFile,
-    /// Returns the operators' display names.
     pub(super) names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 

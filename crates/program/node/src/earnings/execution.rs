@@ -108,7 +108,6 @@ pub(super) mod tests {
 
     const BLOCK: Hash32 = Hash32([1; 32]);
 
-    /// Starts a mock execution node that responds to each call with the result of `response`.
     pub(in crate::earnings) async fn serving(
         response: impl Fn(&Value) -> Value + Clone + Send + Sync + 'static,
     ) -> Rpc {

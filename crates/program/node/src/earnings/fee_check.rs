@@ -27,7 +27,6 @@ const BLOCKS_A_SLOT: usize = 2;
 pub(crate) struct FeeCheck {
     pub(super) chain: ChainClient,
     pub(super) file: HistoryFile,
-    /// Returns the operators' display names.
     pub(super) names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     pub(super) execution_node: Option<Rpc>,
 }
@@ -178,7 +177,6 @@ impl FeeCheck {
         }
     }
 
-    /// Returns the fee recipients that are valid for the validator's block in this slot.
     fn recipients(&self, validator: ValidatorIndex, slot: Slot) -> Option<Vec<Address>> {
         let config = &self.chain.config;
         let key = *self.chain.own_indices().get(&validator)?;

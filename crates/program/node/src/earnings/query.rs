@@ -33,7 +33,6 @@ pub(super) struct RewardsQuery<'a> {
     pub(super) source: &'a RewardSource,
     pub(super) pace: &'a mut Pace,
     pub(super) spec: &'a Spec,
-    /// The slot of the beacon node's head.
     pub(super) head: Slot,
 }
 

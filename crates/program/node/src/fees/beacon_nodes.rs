@@ -99,7 +99,6 @@ pub(crate) struct FeeDelivery {
 }
 
 impl ChainClient {
-    /// Returns the validator's current fee recipient.
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
         let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
         changed.or_else(|| self.config.fee_recipients.get(key).copied())

@@ -285,7 +285,6 @@ mod tests {
     const SIGNED: u64 = 1_750_000_000;
 
     impl FeeState {
-        /// Takes a registration as if a peer had sent it now.
         pub(crate) fn take_for_test(&mut self, registration: SignedValidatorRegistration) {
             assert_eq!(self.take_from_peer(vec![registration], at(LATER)).changed.len(), 1);
         }

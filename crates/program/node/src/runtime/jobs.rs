@@ -76,7 +76,6 @@ impl Runtime {
         });
     }
 
-    /// Runs cryptography on a blocking thread.
     pub(super) fn compute(&self, job: impl FnOnce(&KeyTable) -> Input + Send + 'static) {
         let keys = Arc::clone(&self.parts.keys);
         let results = self.result_sender.clone();

@@ -209,7 +209,6 @@ impl Runtime {
         self.parts.host.send_partials(recipients(to), set, expires);
     }
 
-    /// Logs an engine event and counts it in the metrics.
     fn report_event(&mut self, event: &EngineEvent) {
         let now = self.parts.clock.now();
         self.parts.metrics.count(event, now, &self.parts.spec);

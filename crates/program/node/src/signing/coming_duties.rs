@@ -7,7 +7,6 @@ use custody::UrgentValidators;
 use duty::EpochDuties;
 use eth::Slot;
 
-/// The known duties of the cluster's validators.
 #[derive(Default)]
 pub(super) struct ComingDuties {
     proposals: BTreeSet<(Slot, GroupKey)>,
@@ -23,7 +22,6 @@ impl ComingDuties {
             .extend(duties.attesters.iter().map(|attester| (attester.slot, GroupKey(attester.pubkey))));
     }
 
-    /// Forgets the duties before the slot `now`.
     pub(super) fn forget_before(&mut self, now: Slot) {
         self.proposals.retain(|(slot, _)| *slot >= now);
         self.attestations.retain(|(slot, _)| *slot >= now);

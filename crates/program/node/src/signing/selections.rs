@@ -54,7 +54,6 @@ fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Bat
 pub(crate) struct Selections {
     client: Arc<Client<EngineBackend>>,
     spec: Arc<Spec>,
-    /// How many validators the cluster has.
     validators: usize,
     tasks: Arc<Mutex<JoinSet<()>>>,
     runtime: Handle,

@@ -43,7 +43,6 @@ use crate::signing::{OwnShares, OwnSigning};
 use crate::status::Status;
 use crate::{Config, Error, changes, gloas, status, upstream};
 
-/// The configuration and handles that all of a node's subsystems share.
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
     pub(super) membership: Membership,

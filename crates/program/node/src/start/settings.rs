@@ -259,7 +259,6 @@ fn rules(config: &Config) -> duty::ConsensusRules {
     duty::ConsensusRules { needs_full_blocks: config.full_blocks, ..duty::ConsensusRules::FAST }
 }
 
-/// Returns a nonce that identifies this run of the node to its peers.
 fn nonce() -> [u8; 16] {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).expect("the operating system has randomness");

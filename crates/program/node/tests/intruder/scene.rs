@@ -15,13 +15,11 @@ use store::{DataDirectory, names};
 
 use crate::Config;
 
-/// How often each keeper starts.
 pub(crate) const ROUNDS: u64 = 3;
 
 /// The content of closed files that hold no real secret here.
 pub(crate) const MARK: &str = "a-closed-secret";
 
-/// The instructions for one hostile program.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Plan {
     pub(crate) directory: PathBuf,

@@ -186,7 +186,6 @@ fn fails(deed: &str, path: &Path, has_succeeded: bool) {
     assert!(!has_succeeded, "BREACH: it can {deed} {}", path.display());
 }
 
-/// Whether the call succeeds.
 fn call(number: c_long, [first, second, third, fourth]: [usize; 4]) -> bool {
     // SAFETY: the pointers among the arguments are valid, and this process only serves the test.
     unsafe { syscall(number, first, second, third, fourth, 0_usize, 0_usize) >= 0 }

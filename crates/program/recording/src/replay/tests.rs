@@ -36,7 +36,6 @@ fn lock() -> Lock {
     cluster::create(&options, cluster::Secrets::New(1), &mut randomness).expect("a cluster").lock
 }
 
-/// What a recorder has to know that records beside this place.
 fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
     let peers =
         lock.operators().expect("operators").into_iter().map(|operator| operator.public_key).collect();
@@ -84,7 +83,6 @@ fn unpacked(file: &Path) -> String {
     String::from_utf8(zstd::decode_all(packed).expect("whole")).expect("text")
 }
 
-/// Has what an older recording says recorded by this program, and returns the file.
 fn record_again(place: &Path, old: &Path) -> PathBuf {
     let mut lines = Lines::open(old).expect("readable");
     let first = lines.next().expect("a header").expect("readable");

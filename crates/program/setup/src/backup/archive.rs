@@ -93,7 +93,6 @@ fn encrypting(passphrase: &Passphrase, work_factor: u8) -> io::Result<age::strea
     encryptor.map_err(io::Error::other)?.wrap_output(Vec::new())
 }
 
-/// An encrypted backup.
 pub struct Sealed(Vec<u8>);
 
 impl Sealed {
@@ -126,7 +125,6 @@ impl Sealed {
         }
     }
 
-    /// Returns the encrypted bytes of the backup file.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }

@@ -31,9 +31,7 @@ const MAX_FILE_BYTES: usize = 256 << 20;
 /// The locations of the files that go into a node's backup.
 #[derive(Clone, Debug)]
 pub struct Sources {
-    /// The node's data directory.
     pub data: DataDirectory,
-    /// The file with the node's private identity key.
     pub private_key_file: PathBuf,
     /// The file of fee recipient overrides.
     pub overrides_file: PathBuf,
@@ -53,7 +51,6 @@ pub struct Collected {
     pub backup: Backup,
     /// The node's zero-based operator index.
     pub operator: usize,
-    /// The number of validators in the cluster lock.
     pub validators: usize,
     /// The number of validators that have no keystore in the backup.
     pub without_keystore: usize,

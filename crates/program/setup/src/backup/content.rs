@@ -30,8 +30,8 @@ pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
 /// The name of the manifest, which is the first file in the archive.
 pub(super) const MANIFEST: &str = "backup.json";
 
-/// The name of the backup's EIP-3076 export of the slashing protection database (the ledger), with each validator's highest signed block
-/// and attestation. Only a restore reads it: a starting node never imports a file of this name.
+/// The name of the backup's EIP-3076 export of the ledger, with each validator's highest signed block and attestation. Only a restore reads
+/// it: a starting node never imports a file of this name.
 pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 
 /// The name of the backup's export of the earnings history, from format version 7 on. A restore builds a new history from it.
@@ -76,7 +76,6 @@ pub struct Manifest {
     pub(super) format: u64,
     /// When the backup was created, in Unix seconds.
     pub made_at: u64,
-    /// The hash of the backup's cluster lock.
     pub lock_hash: Root,
     /// The last epoch in which the backed-up key shares may sign before new shares replace them. `None` if the slashing protection database
     /// had no such limit when the backup was made.
@@ -100,7 +99,6 @@ pub struct Promise {
 /// The decrypted contents of a backup. It does not implement `Debug`, because it holds keys.
 #[derive(PartialEq, Eq)]
 pub struct Backup {
-    /// The backup's metadata.
     pub manifest: Manifest,
     /// The file contents, keyed by path in the archive. Every path passes [`is_known`].
     ///
@@ -133,7 +131,6 @@ impl Backup {
         self.files.keys().any(|name| name.starts_with(names::NEXT))
     }
 
-    /// Returns the number of keystores in the backup.
     pub fn keystores(&self) -> usize {
         self.files.keys().filter(|name| name.starts_with(names::KEYSTORES) && name.ends_with(".json")).count()
     }

@@ -2,7 +2,6 @@
 
 use error_help::{Explain, Explanation};
 
-/// An error while creating or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {

@@ -79,7 +79,6 @@ impl Keystores {
         Ok(result)
     }
 
-    /// Adds the file `keystore-<number>.<extension>` to the backup.
     fn add_file(&mut self, number: usize, extension: &str, bytes: Vec<u8>) {
         self.files.push((format!("keystore-{number}.{extension}"), bytes.into()));
     }

@@ -11,12 +11,10 @@ use store::{DataDirectory, backups, directory, names};
 use super::content::{Backup, EARNINGS_EXPORT, LEDGER_HISTORY, in_result};
 use super::error::Error;
 
-/// A summary of the node that was restored from a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The node's zero-based operator index.
     pub operator: usize,
-    /// The number of validators in the restored cluster lock.
     pub validators: usize,
 }
 
@@ -60,7 +58,6 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
 }
 
 impl Backup {
-    /// Returns the backup's cluster lock and the node's public identity key.
     pub(super) fn membership(&self) -> Result<(Lock, NodePublicKey), Error> {
         let lock = self.file(names::LOCK).and_then(|json| Lock::parse(json).ok());
         let lock = lock

@@ -82,7 +82,6 @@ pub struct Recovering<'a> {
     /// The last epoch in which the restored key shares may sign, if the cluster has replaced them since the backup. `None` until the node
     /// has received proof of that replacement, which states the epoch.
     pub last_epoch: Option<Epoch>,
-    /// The node's public identity key.
     pub node: NodePublicKey,
     /// The private key, stored in the node's backup, that decrypts share bundles (encrypted copies of the node's newer key shares).
     pub secret: &'a RecoverySecret,

@@ -75,7 +75,6 @@ impl JournaledCeremony {
         Ok((journaled, outputs))
     }
 
-    /// Writes the entries to the journal, then applies them to the ceremony.
     pub(super) fn apply(&mut self, mut entries: Vec<JournalEntry>) -> Result<Vec<Output>, Error> {
         let mut encoded = Vec::new();
         for entry in &mut entries {

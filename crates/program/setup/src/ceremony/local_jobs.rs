@@ -21,7 +21,6 @@ use super::journaled::JournaledCeremony;
 use super::{Options, SPARE_EPOCHS};
 use crate::Error;
 
-/// The cluster lock and key shares that a ceremony produced.
 struct NewKeys {
     lock: Lock,
     shares: NodeShares,

@@ -16,7 +16,6 @@ impl OperatorNames {
         OperatorNames { host, nicknames: BTreeMap::new() }
     }
 
-    /// Records the nickname that a peer sent.
     pub(super) fn learn(&mut self, peer: PeerIndex, nickname: String) {
         self.nicknames.insert(peer, nickname);
     }

@@ -17,7 +17,6 @@ use url::Url;
 use super::Config;
 use crate::gloas::test_beacon_node;
 
-/// The number of requests used to measure latency.
 const REQUESTS: u32 = 5;
 
 /// The longest wait before asking a beacon node again whether it is still optimistic. Under Gloas, a healthy one may be optimistic for a

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 
 use super::Config;
 
-/// The timeout for a TCP connection to a peer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The timeout for a peer's DNS lookup. An unresponsive first name server alone costs 5 s.

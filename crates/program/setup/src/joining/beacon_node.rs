@@ -24,7 +24,6 @@ const MAX_BYTES: usize = 64 << 10;
 /// What the operator's beacon nodes reported before cluster setup. Any part may be missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNodes {
-    /// The name and genesis fork version of each beacon node that responded.
     chains: Vec<(String, Version)>,
     /// Problems that the operator must fix before the node can perform duties.
     pub warnings: Vec<String>,

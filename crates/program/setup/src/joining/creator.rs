@@ -39,7 +39,6 @@ struct Saved {
     invitees: Vec<InvitedOperator>,
     /// This node's ENR, addresses and nickname, as sent to the other operators. Set once all invited operators have joined the new cluster.
     me: Option<Member>,
-    /// Whether this operator has confirmed the cluster definition.
     is_accepted: bool,
     /// Whether all invitees have also confirmed the definition, so that the key ceremony can start.
     is_agreed: bool,
@@ -96,7 +95,6 @@ impl Creator {
         Ok(creator)
     }
 
-    /// Returns the proposed cluster parameters.
     pub fn params(&self) -> &ClusterParams {
         &self.saved.params
     }
@@ -106,7 +104,6 @@ impl Creator {
         self.saved.invitees.iter().any(|invitee| invitee.member.is_some())
     }
 
-    /// Returns this node's private identity key, which identifies it to its peers.
     pub fn key(&self) -> &NodeKey {
         &self.key
     }
@@ -167,7 +164,6 @@ impl Creator {
         saved::save(&self.path, &self.saved)
     }
 
-    /// Replaces the invitations that expired unused.
     fn renew_expired(&mut self) -> Result<(), Error> {
         let valid_for = self.saved.valid_for;
         let expired =

@@ -40,7 +40,6 @@ const MAX_PLACES: usize = 8;
 /// An invitation to a new cluster never has index 0, because operator 0 sends the invitations.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
-/// The random secret in an invitation.
 pub(super) type Secret = [u8; 16];
 
 /// An invitation for one operator to join a cluster. It is as secret as a password until that operator has joined.
@@ -76,7 +75,6 @@ pub enum InvitationError {
     Incomplete,
     /// The checksum is wrong. This also happens if a truncated invitation is followed by other text.
     Checksum,
-    /// The text contains more than one invitation.
     Several,
     /// The text is longer than [`MAX_MESSAGE_BYTES`].
     TooLong,

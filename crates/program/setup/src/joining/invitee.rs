@@ -24,10 +24,8 @@ use super::{
 use crate::Error;
 use crate::ceremony::TIMEOUT;
 
-/// The peer index of the creator's node.
 const CREATOR: PeerIndex = PeerIndex(0);
 
-/// The interval between requests to the creator's node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the node that is creating the cluster may be unresponsive before the invited operator is warned.
@@ -99,10 +97,6 @@ impl Invitee {
         Ok(Some(Invitee { path, key: saved::node_key(directory)?, invitation, saved }))
     }
 
-    /// Creates the state for joining the new cluster that `invitation` is for, and saves it in `directory`.
-    ///
-    /// # Errors
-    /// The directory cannot be written.
     pub fn create(directory: &Path, invitation: Invitation) -> Result<Invitee, Error> {
         let key = saved::node_key(directory)?;
         let saved = Saved::new(&invitation);
@@ -146,7 +140,6 @@ impl Invitee {
         self.save()
     }
 
-    /// Returns the invitation that this operator received from the cluster's creator.
     pub fn invitation(&self) -> &Invitation {
         &self.invitation
     }
@@ -156,7 +149,6 @@ impl Invitee {
         &self.key
     }
 
-    /// Returns true if this operator has confirmed the cluster definition.
     pub fn has_confirmed(&self) -> bool {
         self.saved.is_accepted
     }
@@ -307,7 +299,6 @@ struct Joining<'a> {
     /// The operators who had not joined yet, according to the latest progress message shown to the user. `None` before the first such
     /// message.
     missing: Option<Vec<OperatorName>>,
-    /// When the creator's node last responded.
     last_response: Instant,
     has_response: bool,
     /// The last warning that was shown about the creator's node not responding.

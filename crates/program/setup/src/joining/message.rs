@@ -15,11 +15,9 @@ const MAX_NICKNAME: usize = 32;
 /// parameters, and is not added to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Member {
-    /// The node's signed record (ENR).
     pub(super) record: String,
     /// The node's addresses. Each is `host:port` or a multiaddr.
     pub(super) addresses: Vec<String>,
-    /// The operator's chosen nickname.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) nickname: String,
 }
@@ -50,10 +48,8 @@ impl Member {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) member: Member,
-    /// Whether the invitee already has the cluster parameters.
     #[serde(rename = "knows_terms")]
     pub(super) knows_params: bool,
-    /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
     /// True if the invited node refuses to join because of what the cluster's creator sent. The cluster parameters or the node list were
     /// invalid, or contradicted the invitation or an earlier response.

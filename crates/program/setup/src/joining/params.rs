@@ -21,17 +21,13 @@ pub struct ClusterParams {
     pub created: u64,
     /// The Ethereum network on which the cluster will run, in enough detail for a node that does not know it by name.
     pub network: ChainParams,
-    /// The number of nodes.
     pub nodes: u8,
     /// The number of nodes needed to produce a signature.
     pub threshold: u8,
-    /// The number of validators.
     pub validators: usize,
     /// The deposit amounts to sign for each validator, in Gwei. If empty, the defaults apply.
     pub deposit_amounts: Vec<u64>,
-    /// Whether the validators compound their rewards.
     pub compounding: bool,
-    /// The gas limit of builder registrations.
     pub gas_limit: u64,
     /// The addresses that receive the stake after an exit: one for all validators, or one per validator.
     pub withdrawal_addresses: Vec<Address>,

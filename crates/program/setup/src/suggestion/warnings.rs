@@ -14,7 +14,6 @@ use reconfiguration::{Content, Entry, State, SuggestionPool};
 use staking::chain_view::{Validator, exit_blocker};
 use store::fees::{self, LastPaid};
 
-/// The registration that is in effect for each validator.
 pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
 
 /// Returns a warning for each other suggested cluster change that conflicts with `entry`. Two changes conflict if they cannot be executed

@@ -55,7 +55,6 @@ fn connection() -> Connection {
 /// A scripted operator with a predetermined decision. It forwards everything that it is shown to the test.
 struct Script {
     accepts: Option<bool>,
-    /// The prompts that this operator leaves unanswered.
     open: Vec<oneshot::Sender<bool>>,
     progress: mpsc::UnboundedSender<Progress>,
     requested: mpsc::UnboundedSender<Definition>,
@@ -84,7 +83,6 @@ impl Operator for Script {
 
 type Joining = JoinHandle<Result<AgreedDefinition, Error>>;
 
-/// A node that joins in the background.
 struct Running {
     ended: Joining,
     progress: mpsc::UnboundedReceiver<Progress>,

@@ -21,7 +21,6 @@ const FINALITY_LAG: u64 = 4;
 pub struct Facts {
     /// The current Unix time, in seconds.
     pub now: u64,
-    /// The validators that are on the chain.
     pub validators: BTreeMap<GroupKey, Validator>,
     /// Messages that explain why some data could not be read.
     pub problems: Vec<String>,
@@ -40,7 +39,6 @@ pub struct Facts {
     /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
     pub(super) withdrawals: Option<Vec<PendingWithdrawal>>,
-    /// All exiting validators of the chain.
     pub(super) exiting: Option<Vec<Validator>>,
     /// The members of the current and next sync committees, each with the epoch at which its duties end.
     pub(super) sync_members: Option<BTreeMap<ValidatorIndex, Epoch>>,
@@ -87,7 +85,6 @@ impl Facts {
         Slot(self.now.saturating_sub(spec.genesis.genesis_time).saturating_mul(1000) / spec.slot_duration_ms)
     }
 
-    /// Returns the current epoch.
     pub fn epoch(&self) -> Epoch {
         self.rules.spec.epoch_of(self.slot())
     }
@@ -100,7 +97,6 @@ impl Facts {
         }
     }
 
-    /// Formats the start time of `epoch` for display.
     pub(super) fn when(&self, epoch: Epoch) -> String {
         self.shown_time(self.rules.time(epoch))
     }
@@ -260,7 +256,6 @@ impl Facts {
         self.deposits = ours.into_iter().map(|(key, (_, paid))| (key, paid)).collect();
     }
 
-    /// Reads the pending consolidations.
     pub async fn read_consolidations(&mut self, client: &Client) {
         let pair = |pending: PendingConsolidation| (pending.source_index, pending.target_index);
         if let Some(pending) = self.noted(client.pending_consolidations().await) {
@@ -268,12 +263,10 @@ impl Facts {
         }
     }
 
-    /// Reads the pending partial withdrawals.
     pub async fn read_withdrawals(&mut self, client: &Client) {
         self.withdrawals = self.noted(client.pending_withdrawals().await);
     }
 
-    /// Reads the members of the current and next sync committees.
     pub async fn read_sync_committees(&mut self, client: &Client) {
         let period = self.rules.spec.epochs_per_sync_committee_period;
         let next = after(Epoch(self.epoch().0 / period * period), period);

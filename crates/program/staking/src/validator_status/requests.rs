@@ -27,9 +27,7 @@ use crate::contracts::DEPOSIT_CONTRACT;
 /// A validator as the user identifies it, by public key or by index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
-    /// A validator identified by its public key.
     Key(GroupKey),
-    /// A validator identified by its index on the beacon chain.
     Index(ValidatorIndex),
 }
 
@@ -47,7 +45,6 @@ impl fmt::Display for Named {
 pub enum Action {
     /// Add this many Gwei.
     TopUp(u64),
-    /// Switch to compounding credentials.
     Compound,
     /// Move the stake of the validators in `Request::validators` into the given target validator, which must belong to the cluster.
     Consolidate(Named),
@@ -79,7 +76,6 @@ pub struct Request {
 /// process them.
 #[derive(Clone, Debug)]
 pub struct Checked {
-    /// The chain ID for the transactions.
     pub chain_id: u64,
     /// The unsigned transactions that carry out the checked request, such as a top-up or a withdrawal, one per validator.
     pub transactions: Vec<Transaction>,

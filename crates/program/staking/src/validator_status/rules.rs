@@ -68,7 +68,6 @@ impl Rules {
         Churn { deposits: capped, exits: capped, consolidations: all - capped }
     }
 
-    /// Returns true if a chain with this much active stake accepts consolidations.
     pub(super) fn takes_consolidations(&self, stake: u64, epoch: Epoch) -> bool {
         self.churn(stake, epoch).consolidations > FULL_DEPOSIT
     }

@@ -17,17 +17,14 @@ const MAX_FEE: u128 = 1_000_000 * WEI_PER_GWEI;
 /// An unsigned transaction for the wallet of a validator's owner to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// The validator whose stake the transaction affects.
     pub validator: GroupKey,
     /// The address that must send this transaction, because the beacon chain ignores a withdrawal or consolidation request from any other.
     /// `None` if anyone may send it.
     pub from: Option<Address>,
-    /// The address of the contract to call.
     pub to: Address,
     /// The amount to send to the deposit contract, in Wei. `None` for a withdrawal or consolidation request, which instead sends the fee
     /// that its contract currently charges.
     pub deposit: Option<u128>,
-    /// The call data.
     pub data: Vec<u8>,
 }
 

@@ -122,12 +122,10 @@ fn choose_draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace
     Ok(DraftPlace::Inside)
 }
 
-/// Collects the names of a directory's entries.
 fn entry_names<C: FromIterator<OsString>>(entries: fs::ReadDir) -> io::Result<C> {
     entries.map(|entry| Ok(entry?.file_name())).collect()
 }
 
-/// Checks that a missing directory can be created.
 fn require_creatable(directory: &Path) -> Result<(), Error> {
     let no_place = || Error::NoPlace { path: directory.to_owned() };
     if directory.is_symlink() {

@@ -22,7 +22,6 @@ struct Entry {
     previous: Vec<(Address, Epoch)>,
 }
 
-/// Returns the path of the file of previous fee recipients.
 pub fn path(data: &DataDirectory) -> PathBuf {
     data.path(names::PREVIOUS_FEE_RECIPIENTS)
 }

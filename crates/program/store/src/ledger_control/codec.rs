@@ -14,7 +14,6 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-/// The maximum size of a request on the control socket.
 const MAX_REQUEST_BYTES: u64 = 16 << 10;
 
 /// The maximum size of a reply on the control socket. The largest reply is one page of a slashing protection export, which is under a
@@ -103,7 +102,6 @@ async fn read_line<T: DeserializeOwned>(stream: &mut UnixStream, max_bytes: u64)
     }
 }
 
-/// Writes one message.
 pub(super) async fn write(stream: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');

@@ -12,8 +12,8 @@ use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
 
-/// The contents of a slashing protection database (the ledger), as returned by [`read`]. They cover everything signed before that call.
-/// Anything signed during the call may be missing.
+/// The contents of a ledger, as returned by [`read`]. They cover everything signed before that call. Anything signed during the call may be
+/// missing.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
     /// The hash of the cluster lock that the ledger was last used with.

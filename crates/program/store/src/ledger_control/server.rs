@@ -24,7 +24,6 @@ const BACKLOG: u32 = 8;
 /// retry would fail too.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns the path of the control socket that belongs to this ledger.
 pub(super) fn socket_path(ledger: &Path) -> PathBuf {
     let mut name = ledger.as_os_str().to_owned();
     name.push(names::CONTROL_SOCKET_SUFFIX);

@@ -16,7 +16,6 @@ use crate::{DataDirectory, Error, directory, names};
 
 /// A signing history file (EIP-3076) that is waiting to be imported into the ledger.
 pub(super) struct Declaration {
-    /// The path of the signing history file.
     pub(super) path: PathBuf,
     /// The signing history of the cluster's validators, as read from the EIP-3076 file at `self.path`.
     pub(super) history: Interchange,
@@ -178,7 +177,6 @@ pub(super) fn mark(path: &Path) -> Result<(), Error> {
         .map_err(|cause| Error::Marking { path: path.to_owned(), cause })
 }
 
-/// Appends a suffix to the file name.
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);

@@ -6,8 +6,8 @@
 //! validators that have not passed. Later starts run no new check, because it would mistake the cluster's own attestations for another
 //! client's.
 //!
-//! **Migration from Charon.** Charon, Obol's distributed validator client, keeps no slashing protection database. So a new database lacks
-//! what Charon has signed. While this marker exists, the node:
+//! **Migration from Charon.** Charon keeps no slashing protection database. So a new database lacks what Charon has signed. While this
+//! marker exists, the node:
 //!
 //! - signs only after the last epoch and slot that Charon could have signed;
 //! - waits for its peers to confirm that the database is up to date, even with `--trust-ledger`, which normally skips that wait.
@@ -133,7 +133,6 @@ fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result
     Ok(false)
 }
 
-/// Whether the key shares were split from existing validator keys.
 pub fn are_keys_split(data: &DataDirectory) -> bool {
     crate::prohibitions::is_set(&data.path(names::KEYS_SPLIT))
 }
@@ -231,7 +230,6 @@ fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
 
-/// Returns the highest target epoch of all attestations in the history.
 fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
     let include_every_validator = |_: &_| true;
     history.last_target(include_every_validator)
@@ -276,8 +274,8 @@ fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<Pa
     Ok(None)
 }
 
-/// Prepares a data directory for a migration from Charon, Obol's distributed validator client. Charon keeps no signing history, so this
-/// writes an empty one, from which the node creates its slashing protection database at the next start.
+/// Prepares a data directory for a migration from Charon. Charon keeps no signing history, so this writes an empty one, from which the node
+/// creates its slashing protection database at the next start.
 ///
 /// Also writes a marker file, which makes the node sign only after the last epoch and slot that Charon could have signed.
 ///
@@ -289,8 +287,8 @@ pub fn declare_after_charon(data: &DataDirectory) -> Result<(), Error> {
     declaration::write(data, &directory::empty_history()).map(drop)
 }
 
-/// Deletes the marker file which says that the slashing protection database may lack signatures from before the migration from Charon,
-/// Obol's distributed validator client. Call this once the node has finished its startup check for signatures that the database is missing.
+/// Deletes the marker file which says that the slashing protection database may lack signatures from before the migration from Charon. Call
+/// this once the node has finished its startup check for signatures that the database is missing.
 pub fn remove_charon_marker(data: &DataDirectory) {
     // A leftover marker only makes the next start more cautious.
     let _ = directory::remove_durably(&data.path(names::AFTER_CHARON));

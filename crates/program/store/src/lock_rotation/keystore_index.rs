@@ -22,7 +22,6 @@ impl KeystoreIndex {
         Ok(KeystoreIndex { directory: directory.to_owned(), keystores })
     }
 
-    /// Returns the paths of the keystores that hold these shares.
     pub(super) fn paths_of(&self, shares: &BTreeSet<PublicKeyBytes>) -> Vec<PathBuf> {
         let wanted = self.keystores.iter().filter(|(_, key)| shares.contains(key));
         wanted.map(|(path, _)| path.clone()).collect()

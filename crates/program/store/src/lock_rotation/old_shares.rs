@@ -26,10 +26,8 @@ use super::{
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
-/// A node's archived keystores from one previous cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldShares {
-    /// The archive directory with the node's keystores for one previous cluster lock.
     pub keystores: PathBuf,
     /// The last epoch in which these archived keystores were allowed to sign, or `None` if the archive has no readable record of it.
     pub last_epoch: Option<Epoch>,
@@ -73,10 +71,6 @@ impl OldShares {
         Ok(all)
     }
 
-    /// Deletes the keystores with their passwords.
-    ///
-    /// # Errors
-    /// The keystores cannot be deleted.
     pub fn delete(&self) -> Result<(), Error> {
         remove_directory(&self.keystores)?;
         sync_parent(&self.keystores)

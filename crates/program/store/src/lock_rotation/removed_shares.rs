@@ -22,7 +22,6 @@ use super::{KeystoreIndex, make_directory, old_shares, remove_directory, remove_
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
-/// A node's keystores for the validators that one change has removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemovedShares {
     /// The directory with the lock and the keystores. Commands that sign exits accept it as `--data-dir`.
@@ -30,10 +29,6 @@ pub struct RemovedShares {
 }
 
 impl RemovedShares {
-    /// Lists the removals for which the node has keystores.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn all(data: &DataDirectory) -> Result<Vec<RemovedShares>, Error> {
         let path = data.path(names::REMOVED_VALIDATORS);
         if !ledger_setup::exists(&path)? {
@@ -56,7 +51,6 @@ impl RemovedShares {
         Ok(all)
     }
 
-    /// Returns the directory of the keystores.
     pub fn keystores(&self) -> PathBuf {
         self.directory.join(names::KEYSTORES)
     }
@@ -74,10 +68,6 @@ impl RemovedShares {
         cluster_files::load_lock(&self.directory.join(names::LOCK))
     }
 
-    /// Returns the validators of `lock` that have a keystore here, each with the keystore's path.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn validators(&self, lock: &Lock) -> Result<BTreeMap<GroupKey, PathBuf>, Error> {
         let index = KeystoreIndex::read(&self.keystores())?;
         let paths: BTreeMap<_, _> = index.keystores.into_iter().map(|(path, share)| (share, path)).collect();

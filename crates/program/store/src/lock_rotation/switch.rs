@@ -30,11 +30,8 @@ struct Switching<'a> {
     /// The last epoch in which the key shares that are being replaced may sign. `None` if the new cluster lock keeps the shares and only
     /// adds validators.
     last_epoch: Option<Epoch>,
-    /// The public keys of the node's key shares in the previous lock.
     old_shares: BTreeSet<PublicKeyBytes>,
-    /// The public keys of the node's key shares in the new cluster lock, which the node is switching to.
     new_shares: BTreeSet<PublicKeyBytes>,
-    /// The directory in which the previous lock is archived.
     archive: PathBuf,
     replacement_proofs: ReplacementProofs,
     /// The path and public key of each old or new keystore in the node's keystore directory. Keystores that are unreadable or do not state
@@ -168,7 +165,6 @@ impl Switching<'_> {
         self.keystores.take().map_or_else(|| KeystoreIndex::read(&self.paths.keystores), Ok)
     }
 
-    /// Returns the public keys of the node's key shares for the validators that the new lock lacks.
     fn removed_shares(&self) -> BTreeSet<PublicKeyBytes> {
         let of_all_operators =
             self.previous.removed_by(&self.next).into_iter().flat_map(|validator| &validator.shares);

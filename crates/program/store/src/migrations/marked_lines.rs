@@ -57,7 +57,6 @@ pub(super) struct MarkedFile {
     pub(super) entries: Vec<Entry>,
     /// The settings that are taken out until all other sources are known.
     pub(super) held: BTreeSet<String>,
-    /// The marked lines that are to be commented out.
     pub(super) dropped: BTreeSet<String>,
     pin: Option<Entry>,
 }
@@ -78,7 +77,6 @@ impl MarkedFile {
         self.text.lines().filter_map(Line::parse).map(|line| line.entry)
     }
 
-    /// Returns the held settings that are in effect, and adds them to `start`.
     pub(super) fn release(&mut self, start: &mut Start, warnings: &mut Vec<String>) -> Vec<Entry> {
         let mut lines = Vec::from_iter(self.text.lines().filter_map(Line::parse));
         lines.sort_by_key(|line| {

@@ -42,7 +42,6 @@ impl Migration {
         &self.kept
     }
 
-    /// Whether [`Migration::keep_flags`] has returned this flag.
     pub fn keeps(&self, name: &str) -> bool {
         self.kept.contains(name)
     }

@@ -37,9 +37,7 @@ pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
 pub struct Start {
     /// The values by flag name. A flag that clears a setting has an empty one.
     pub values: BTreeMap<String, String>,
-    /// The settings that come from the command line.
     pub typed: BTreeSet<String>,
-    /// The settings that come from the node's directory or its fleet.
     pub from_directory: BTreeSet<String>,
     /// The node's settings that the command does not take.
     pub lacks: BTreeSet<String>,

@@ -23,7 +23,6 @@ const LOCK: Root = Root([8; 32]);
 const CLOCK: EpochClock =
     EpochClock { genesis_time: 4_000_000_000, slot_duration_ms: 12_000, slots_per_epoch: 32 };
 
-/// A cluster's ledger and its control.
 struct Setup {
     _place: TempDir,
     ledger: PathBuf,
@@ -79,7 +78,6 @@ fn request(what: Signable, slot: Slot, kind: Kind) -> Request {
     Request { duty: DutyId { slot, kind }, items }
 }
 
-/// Requests a permit, and returns the rejection's code or `granted`.
 async fn verdict(ledger: &Custody, request: Request) -> &'static str {
     let permit = ledger.permit(request).await.expect("the disk works");
     permit.refused().first().map_or("granted", |(_, rejection)| rejection.code())

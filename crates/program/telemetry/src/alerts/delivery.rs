@@ -26,7 +26,6 @@ const RETRIES_AFTER_REJECTION: u32 = 5;
 /// The cap, in seconds, on a retry delay that a notification service requests, for example with `Retry-After`. A longer delay is shortened
 /// to this value. The cap is one day because ntfy.sh has a daily limit.
 const LONGEST_DEMANDED_S: f64 = 86_400.0;
-/// The maximum number of bytes read from a receiver's response.
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
 
 /// Why a message was not delivered.

@@ -20,7 +20,6 @@ use crate::metrics::Metrics;
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([7; 48]));
 
-/// What becomes of a duty.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fate {
     Included,
@@ -28,7 +27,6 @@ enum Fate {
     Missed(Reason),
 }
 
-/// A reason of each step from fetching to publishing.
 const STAGES: [Reason; 6] = [
     Reason::BeaconNodeSilent,
     Reason::Undecided,
@@ -38,7 +36,6 @@ const STAGES: [Reason; 6] = [
     Reason::PublicationFailed,
 ];
 
-/// A node of a healthy cluster.
 struct Node {
     spec: Spec,
     status: Observations,
@@ -64,7 +61,6 @@ impl Node {
         Time(self.spec.slot_start_ns(Slot(self.slot)))
     }
 
-    /// Lets a duty of this kind have that fate in each of the next slots.
     fn run(&mut self, kind: DutyKind, fate: Fate, slots: u64) {
         for _ in 0..slots {
             let (duty, now, history) =

@@ -42,7 +42,6 @@ pub struct Receiver {
     url: Url,
 }
 
-/// The POST request that delivers a message to a receiver.
 pub(super) struct Request {
     pub(super) url: Url,
     pub(super) content_type: &'static str,

@@ -50,7 +50,6 @@ pub(super) struct Sources<'a> {
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
     pub(super) validators: &'a [ValidatorSummary],
-    /// The validators whose exit this operator has requested.
     pub(super) own_exits: BTreeSet<GroupKey>,
 }
 
@@ -75,7 +74,6 @@ pub(super) struct Situation<'a> {
     /// The last slot in which this node itself could not do its duties, for example because its beacon node was down. Up to that slot, its
     /// record of what its peers did may be incomplete.
     pub(super) blind_until: Slot,
-    /// Whether the node can do its duties.
     pub(super) is_working: bool,
 }
 

@@ -8,7 +8,6 @@ use earnings::{
     reason_text,
 };
 
-/// The number of days in the earnings chart.
 const DAYS: usize = 30;
 /// The maximum length of three lists on the dashboard: the latest block proposals, the latest duties that earned less than the full reward,
 /// and the causes of those lost rewards.
@@ -40,7 +39,6 @@ struct ExplainedLoss {
     loss: Loss,
     /// A description of the lost duties, such as `2 attestations`.
     what: String,
-    /// A human-readable reason for the loss.
     why: &'static str,
 }
 

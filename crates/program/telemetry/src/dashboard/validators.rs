@@ -101,7 +101,6 @@ enum Column {
 
 #[derive(Serialize)]
 pub(super) struct Page {
-    /// The number of validators that match the search.
     found: usize,
     page: usize,
     page_size: usize,

@@ -47,7 +47,6 @@ pub fn log_beacon_node(
     );
 }
 
-/// Logs a reminder that a beacon node has been unhealthy for the duration `lasted`.
 pub fn log_lasting_problem(endpoint: &str, condition: Condition, lasted: Duration) {
     let words = beacon_nodes::condition(condition);
     let text = beacon_nodes::next_step(condition).map(|step| step.to_string());

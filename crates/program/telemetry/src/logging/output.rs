@@ -26,7 +26,6 @@ struct Queue {
     bytes: usize,
     /// The number of lines dropped because the queue was full, since the writer thread last emptied it.
     refused: u64,
-    /// Whether any line is queued or being written.
     is_busy: bool,
 }
 

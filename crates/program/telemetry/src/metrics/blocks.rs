@@ -16,7 +16,6 @@ struct Address {
 
 type ByAddress = Family<Address, Histogram, fn() -> Histogram>;
 
-/// Metrics for block delays and reorg depths.
 #[derive(Clone)]
 pub struct BlockMetrics {
     seen: ByAddress,
@@ -30,7 +29,6 @@ fn depth_histogram() -> Histogram {
 }
 
 impl BlockMetrics {
-    /// Creates and registers the block metrics.
     pub fn register(registry: &mut Registry) -> BlockMetrics {
         let metrics = BlockMetrics {
             seen: Family::new_with_constructor(slot_histogram),
@@ -64,7 +62,6 @@ impl BlockMetrics {
         observe(&self.processed, addr, took.as_secs_f64());
     }
 
-    /// Records the depth of a reorg.
     pub fn reorganised(&self, addr: &str, depth: u64) {
         observe(&self.reorganised, addr, depth as f64);
     }

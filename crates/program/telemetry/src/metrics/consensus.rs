@@ -77,7 +77,6 @@ pub(super) struct ConsensusMetrics {
 }
 
 impl ConsensusMetrics {
-    /// Creates and registers the consensus metrics.
     pub(super) fn register(registry: &mut Registry, peers: Vec<String>) -> ConsensusMetrics {
         let metrics = ConsensusMetrics {
             peers,

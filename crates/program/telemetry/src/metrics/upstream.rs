@@ -115,12 +115,10 @@ impl UpstreamMetrics {
         self.validators.register(registry);
     }
 
-    /// Sets the number of the beacon node's peers.
     pub fn peers(&self, peers: u64) {
         self.peers.set(i64::try_from(peers).unwrap_or(i64::MAX));
     }
 
-    /// Sets the beacon node's version.
     pub fn version(&self, version: String) {
         self.version.clear();
         self.version.get_or_create(&Version { version, beacon_id: "0".to_owned() }).set(1);
@@ -169,7 +167,6 @@ impl UpstreamMetrics {
         self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }).inc();
     }
 
-    /// Sets the execution client's version.
     pub fn execution_version(&self, version: String) {
         self.execution_version.clear();
         self.execution_version.get_or_create(&ExecutionVersion { version }).set(1);

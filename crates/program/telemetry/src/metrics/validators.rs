@@ -1,4 +1,4 @@
-//! The validators' balances, statuses and exit signatures. They use the same metric names as Charon, Obol's distributed validator client.
+//! The validators' balances, statuses and exit signatures. They use the same metric names as Charon.
 //!
 //! A scrape gets their sums, unless it asks for a series per validator. Those labels are generated at scrape time, because stored labels
 //! would take more memory than the validator data from which they are derived.
@@ -14,7 +14,6 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet, text}
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-/// How a scrape wants the validators' metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Detail {
     #[default]
@@ -56,7 +55,6 @@ impl ValidatorSeries {
         *Arc::make_mut(&mut self.data.lock().exit_signatures).entry(key).or_default() += 1;
     }
 
-    /// Encodes a registry that has these metrics.
     pub(super) fn encode(&self, registry: &Registry, detail: Detail) -> Result<String, fmt::Error> {
         let _scrape = self.scrape.lock();
         self.data.lock().detail = detail;

@@ -1,7 +1,5 @@
 //! A client between a node, a ledger and signers that fail.
 
-#![allow(missing_docs)]
-
 mod node;
 mod optimistic;
 
@@ -133,7 +131,6 @@ impl World {
         World { node, clock, ledger, client, is_signer_away, signer_hangs }
     }
 
-    /// All validators attest in the slot, in committees of their own.
     fn attest_in(&self, slot: u64) {
         let duty = |validator: u8| AttesterDuty {
             pubkey: key(validator),

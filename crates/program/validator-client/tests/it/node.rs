@@ -50,17 +50,14 @@ impl validator_client::Clock for TestClock {
     }
 }
 
-/// What the node was given.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) attestations: Vec<SingleAttestation>,
     /// Whether the node never says what to attest to.
     pub(crate) is_undecided: bool,
-    /// How many attestations it has published.
     published: usize,
     /// The slots of the attester selection proofs that the mock node received for combining.
     pub(crate) selections: Vec<Slot>,
-    /// The committees whose aggregates the client requested.
     pub(crate) aggregated: Vec<CommitteeIndex>,
     /// The slots of the sync committee selection proofs that the mock node received for combining.
     pub(crate) sync_selections: Vec<Slot>,
@@ -68,7 +65,6 @@ pub(crate) struct Seen {
     pub(crate) lacks_sync_selections: bool,
     /// Each with the number of attestations that were published before.
     pub(crate) sync_messages: Vec<(ValidatorIndex, usize)>,
-    /// The blocks that sync committee messages name.
     pub(crate) sync_blocks: Vec<Root>,
     pub(crate) contributions: usize,
     /// The head that the mock node returns. `is_optimistic` sets whether that head is optimistic.
@@ -79,11 +75,9 @@ pub(crate) struct Seen {
     pub(crate) cluster_head: Option<Root>,
     /// The slot and local head of each request for the head that the sync committee members sign.
     pub(crate) local_heads: Vec<(Slot, Root)>,
-    /// The blocks for which the client requested contributions.
     pub(crate) contributed_blocks: Vec<Root>,
     pub(crate) reveals: Vec<Slot>,
     pub(crate) blocks: Vec<ValidatorIndex>,
-    /// Whether blocks are of Gloas.
     pub(crate) is_gloas: bool,
     /// Whether a node has blinded the block, and holds its payload.
     pub(crate) blinds: bool,

@@ -8,13 +8,10 @@ use eth::{Address, AttestationData, Slot};
 
 use super::transient_fault::{BeaconRequest, TransientFault};
 
-/// The cluster's fee recipient.
 pub const FEE_RECIPIENT: Address = Address([0xfe; 20]);
 
-/// The state of a beacon node.
 #[derive(Clone, Debug)]
 pub struct Beacon {
-    /// Whether the beacon node responds.
     pub is_up: bool,
     /// Whether it takes requests and never responds.
     pub is_hung: bool,
@@ -36,9 +33,7 @@ pub struct Beacon {
     pub announces_phantoms: bool,
     /// Whether its client accepts the chain's invalid fork.
     pub is_misled: bool,
-    /// How long the beacon node takes to respond.
     pub delay_ms: i64,
-    /// Whether the beacon node fails every request for a block.
     pub builds_nothing: bool,
     /// How much longer it takes to build a block.
     pub build_ms: i64,
@@ -56,9 +51,7 @@ pub struct Beacon {
     pub fork: u8,
     /// The shuffling of its duties, if it is wrong.
     pub shuffling: Option<u64>,
-    /// The fee recipient of its blocks.
     pub fee_recipient: Address,
-    /// Whether it has the parents of proposed blocks.
     pub knows_parents: bool,
     /// The branch that its execution client has not verified.
     pub unverified: Option<u8>,
@@ -68,19 +61,15 @@ pub struct Beacon {
     pub reports_slashing: bool,
     /// What it shows of the attestations in blocks.
     pub block_reading: BlockReading,
-    /// Whether it has aggregates and contributions.
     pub aggregates: bool,
     /// Votes in its aggregates.
     pub votes: usize,
     /// Members in its contributions.
     pub participants: usize,
-    /// What is wrong with its attestation data.
     pub invalid_data: Option<InvalidData>,
-    /// What it has seen of the latest blocks and payloads.
     pub seen: SeenBlock,
     /// How many of the latest blocks its own blocks leave out.
     pub skips: u64,
-    /// What it puts into its blocks.
     pub builds: Builds,
 }
 
@@ -100,7 +89,6 @@ pub enum BlockReading {
 /// What a payload with transactions usually pays, in Gwei.
 pub const PAYLOAD_GWEI: u64 = 40_000_000;
 
-/// What a beacon node puts into its blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Builds {
     /// An own payload with transactions. It may report what that pays, in Gwei.
@@ -130,23 +118,19 @@ impl Builds {
     }
 }
 
-/// What can be wrong with the attestation data of a beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidData {
-    /// It is for another slot.
     OtherSlot,
     /// The target is absurdly far ahead.
     AbsurdTarget,
     /// The source is not before the target.
     SourceAfterTarget,
-    /// Everything in it is zero.
     Zero,
     /// The vote surrounds earlier ones.
     Surrounding,
 }
 
 impl InvalidData {
-    /// All of them.
     pub const ALL: [InvalidData; 5] = [
         InvalidData::OtherSlot,
         InvalidData::AbsurdTarget,
@@ -176,7 +160,6 @@ impl Beacon {
         self.stalled_at.map_or(arrived, |stalled_at| arrived.min(stalled_at))
     }
 
-    /// Whether it responds to requests and sends events.
     pub(in crate::world) fn responds(&self) -> bool {
         self.is_up && !self.is_hung
     }
@@ -250,7 +233,6 @@ pub enum SeenBlock {
 }
 
 impl SeenBlock {
-    /// All of them.
     pub(super) const ALL: [SeenBlock; 5] = [
         SeenBlock::Full,
         SeenBlock::Empty,
@@ -259,7 +241,6 @@ impl SeenBlock {
         SeenBlock::TooEarly,
     ];
 
-    /// Those that are faults.
     pub const FAULTS: [SeenBlock; 4] =
         [SeenBlock::Empty, SeenBlock::Missing, SeenBlock::MissingAfterEmpty, SeenBlock::TooEarly];
 

@@ -11,13 +11,10 @@ const LATE_MS: i64 = 1_500;
 /// Declares each request with the outputs that make it. The `match` is exhaustive, so a new output has to be named here.
 macro_rules! requests {
     ($($request:ident = $pattern:pat,)+ ; $others:pat) => {
-        /// A kind of request that the engine makes of a beacon node.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[allow(missing_docs, reason = "the names say it")]
         pub enum BeaconRequest { $($request),+ }
 
         impl BeaconRequest {
-            /// All of them.
             pub const ALL: &[BeaconRequest] = &[$(BeaconRequest::$request),+];
 
             pub(in crate::world) fn of(output: &Output) -> Option<BeaconRequest> {
@@ -81,14 +78,11 @@ requests! {
         | Output::Event(_)
 }
 
-/// What goes wrong with one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientFault {
     /// The request is lost, but its retry gets a response.
     NoResponse,
-    /// The response is late.
     Late,
-    /// The beacon node responds with an error.
     Refused,
     /// The connection breaks after a while.
     CutOff,

@@ -2,31 +2,24 @@
 
 use std::path::PathBuf;
 
-/// A system call in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
-    /// Its name.
     pub(crate) name: String,
-    /// The file, connection or thread that it acts on.
     pub(crate) target: Target,
     /// Its return value; none if it did not return.
     pub(crate) returned: Option<i64>,
     /// Whether `strace` injected the result, so that the kernel did nothing.
     pub(crate) is_injected: bool,
-    /// The arguments as they are printed.
     arguments: String,
 }
 
-/// The target of a system call.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Target {
-    /// A file, by its path.
     File(PathBuf),
     /// A TCP connection: the ports here and there.
     Connection(u16, u16),
     /// A wake-up of another thread of the process.
     Wakeup,
-    /// Anything else.
     Other(String),
 }
 
@@ -61,7 +54,6 @@ impl Call {
         matches!(self.name.as_str(), "fsync" | "fdatasync") && self.returned == Some(0) && !self.is_injected
     }
 
-    /// Offset and length of a positioned write.
     pub(crate) fn range(&self) -> Option<(u64, u64)> {
         if !self.name.starts_with("pwrite64") {
             return None;

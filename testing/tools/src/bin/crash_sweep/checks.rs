@@ -14,7 +14,6 @@ use crate::load::Load;
 use crate::report::Report;
 use devnet::Error;
 
-/// The interval between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Slots in a row that may be too slow to count.

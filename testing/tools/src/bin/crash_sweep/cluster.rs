@@ -25,7 +25,6 @@ use crate::observer::PeerObserver;
 use crate::options::Options;
 use crate::threads::Threads;
 
-/// The node that is killed.
 pub(crate) const VICTIM: usize = 3;
 
 const NODES: u8 = 4;
@@ -47,7 +46,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_millis(50);
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const DISCONNECT_DELAY: Duration = Duration::from_millis(10);
 
-/// The cluster.
 pub(crate) struct Cluster {
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
@@ -84,7 +82,6 @@ impl Cluster {
         Ok(Cluster { spec, clock, observer, chain, nodes, _clients: clients, keys, ledger, _files: files })
     }
 
-    /// The victim's ledger.
     pub(crate) fn ledger(&self) -> &Path {
         &self.ledger
     }
@@ -95,7 +92,6 @@ impl Cluster {
         std::fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).max()
     }
 
-    /// The last message of the victim's log.
     pub(crate) fn last_log_line(&self) -> String {
         let log = std::fs::read_to_string(self.nodes.log(VICTIM)).unwrap_or_default();
         devnet::child_log::last_message(&log)
@@ -107,20 +103,17 @@ impl Cluster {
         if now_ns < 0 { Slot(1) } else { Slot(self.spec.slot_at_ns(now_ns).0 + 1) }
     }
 
-    /// Waits until `before` a slot starts.
     pub(crate) async fn until(&self, slot: Slot, before: Duration) {
         let before_ns = i64::try_from(before.as_nanos()).unwrap_or_default();
         self.clock.until(self.spec.slot_start_ns(slot) - before_ns).await;
     }
 
-    /// The victim's threads.
     pub(crate) fn threads(&mut self) -> Result<Threads, Error> {
         let gone = || Error::Tracing("the victim does not run".to_owned());
         let id = self.nodes.process(VICTIM).and_then(|child| child.id()).ok_or_else(gone)?;
         Threads::of(id)
     }
 
-    /// Whether the victim ends before a slot starts.
     pub(crate) async fn is_killed_before(&mut self, slot: Slot) -> bool {
         let clock = self.clock.clone();
         let end_ns = self.spec.slot_start_ns(slot);
@@ -131,7 +124,6 @@ impl Cluster {
         }
     }
 
-    /// Whether the victim has ended, or ends within a moment.
     pub(crate) async fn has_just_ended(&mut self) -> bool {
         timeout(EXIT_TIMEOUT, self.nodes.ended(VICTIM)).await.is_ok_and(|status| status.is_some())
     }
@@ -148,7 +140,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// A short name for the target of a system call.
     pub(crate) fn name_of(&self, target: &Target) -> String {
         let is_of = |port: u16, address: SocketAddr| address.port() == port;
         let named = match target {
@@ -191,7 +182,6 @@ impl Cluster {
         self.ready().await
     }
 
-    /// Ends the victim as an operator would.
     pub(crate) async fn stop_victim(&mut self) -> Result<(), Error> {
         let Some(id) = self.nodes.process(VICTIM).and_then(|child| child.id()) else { return Ok(()) };
         let mut kill = tokio::process::Command::new("sh");
@@ -269,7 +259,6 @@ impl Cluster {
     }
 }
 
-/// The other nodes.
 fn peers() -> impl Iterator<Item = usize> {
     (0..usize::from(NODES)).filter(|node| *node != VICTIM)
 }

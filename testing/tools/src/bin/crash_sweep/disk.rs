@@ -11,13 +11,11 @@ use slashing::{Floor, Ledger, Signable};
 use crate::call::{Call, Target};
 use devnet::Error;
 
-/// The end of the name of the ledger's log.
 const LOG: &str = "-wal";
 
 /// The unit that a disk writes as a whole.
 const SECTOR_BYTES: usize = 512;
 
-/// A copy of a ledger's files.
 pub(crate) struct Image {
     database: Vec<u8>,
     log: Option<Vec<u8>>,
@@ -33,7 +31,6 @@ pub(crate) struct Unsynced {
     log: Ranges,
 }
 
-/// What a ledger holds.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     exact: BTreeSet<(GroupKey, Root)>,
@@ -142,13 +139,11 @@ impl Unsynced {
         Unsynced { database: of(ledger), log: of(&log) }
     }
 
-    /// Bytes that a power cut would lose.
     pub(crate) fn bytes(&self) -> u64 {
         self.database.iter().chain(&self.log).map(|(_, length)| length).sum()
     }
 }
 
-/// The ledger's log.
 pub(crate) fn log_of(ledger: &Path) -> PathBuf {
     let mut name = ledger.as_os_str().to_owned();
     name.push(LOG);

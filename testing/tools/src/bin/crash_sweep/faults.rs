@@ -19,16 +19,13 @@ use devnet::Error;
 /// The faults begin and end this long before a slot.
 pub(crate) const EARLY: Duration = Duration::from_millis(150);
 
-/// The errors of the disk.
 const ERRORS: [&str; 3] = ["ENOSPC", "EIO", "EROFS"];
 
 /// Duties that do not need the ledger.
 const HARMLESS: [DutyKind; 2] = [DutyKind::SyncMessage, DutyKind::Randao];
 
-/// Which calls fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extent {
-    /// One of them.
     Once,
     /// That call and all later ones of the same name in the slot.
     FromThere,
@@ -79,7 +76,6 @@ async fn count_calls(
     Ok(BTreeMap::new())
 }
 
-/// A fault at each call, alone and with all that follow.
 fn single(error: &'static str, seen: &BTreeMap<String, usize>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (calls, count) in seen {
@@ -90,7 +86,6 @@ fn single(error: &'static str, seen: &BTreeMap<String, usize>) -> Vec<Fault> {
     faults
 }
 
-/// Traces the ledger's calls on its files.
 pub(crate) async fn attach(
     cluster: &mut Cluster,
     inject: Option<String>,

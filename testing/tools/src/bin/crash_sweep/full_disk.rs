@@ -242,7 +242,6 @@ fn mount(arguments: &[&str], path: &Path) -> Result<(), String> {
     run(Command::new("mount").args(arguments).arg(path))
 }
 
-/// Runs a command of the system.
 fn run(command: &mut Command) -> Result<(), String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let done = command.output().map_err(|why| format!("{program}: {why}"))?;
@@ -252,7 +251,6 @@ fn run(command: &mut Command) -> Result<(), String> {
     }
 }
 
-/// A thread that fills a disk.
 struct Filler {
     path: PathBuf,
     ended: Arc<AtomicBool>,
@@ -260,7 +258,6 @@ struct Filler {
 }
 
 impl Filler {
-    /// Gives the space back.
     fn empty(self) {
         self.ended.store(true, Ordering::Relaxed);
         // If the thread failed, there is nothing to free.

@@ -26,16 +26,13 @@ const EARLY: Duration = Duration::from_millis(80);
 /// Slots differ in their number of calls. The sweep tries 1.5 times the counted number plus this.
 const MARGIN: usize = 8;
 
-/// A thread of the victim that writes to files or sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ThreadRole {
     /// The engine, all sockets and the log.
     Network,
-    /// The ledger.
     Ledger,
     /// The ledger in the first slot of an epoch, when it also deletes old records.
     Upkeep,
-    /// The recording.
     Recorder,
     /// The watermarks of the peers: an appended line, or once an epoch a new file that replaces the old one.
     Watermarks,
@@ -92,7 +89,6 @@ pub(crate) async fn sweep(
     Ok(())
 }
 
-/// Counts the calls of the thread by name in a slot in which the victim attests.
 async fn count_calls(
     cluster: &mut Cluster,
     role: ThreadRole,
@@ -122,7 +118,6 @@ async fn count_calls(
 }
 
 impl ThreadRole {
-    /// The next slot in which the thread does this work.
     fn next_slot(self, cluster: &Cluster) -> Slot {
         let next = cluster.next_slot();
         if self != ThreadRole::Upkeep {
@@ -133,12 +128,10 @@ impl ThreadRole {
     }
 }
 
-/// The thread, the system call and its target.
 fn place(role: ThreadRole, call: &Call, cluster: &Cluster) -> String {
     format!("{role} {} {}", call.name, cluster.name_of(&call.target))
 }
 
-/// One kill.
 struct Kill {
     role: ThreadRole,
     at: usize,
@@ -186,7 +179,6 @@ impl Kill {
     }
 }
 
-/// The `strace` processes of one slot.
 struct Tracers {
     role: Tracer,
     /// The tracer of the ledger's thread, unless the other tracer has that thread already.

@@ -15,7 +15,6 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts to measure.
     pub(crate) fn begin() -> Load {
         Load { begun: Instant::now(), waited: waited() }
     }

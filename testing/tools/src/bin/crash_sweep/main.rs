@@ -95,7 +95,6 @@ fn main() -> ExitCode {
     }
 }
 
-/// Waits for Ctrl-C or the signal to terminate.
 async fn stop_signal() {
     let mut terminate = signal(SignalKind::terminate()).expect("the system has signals");
     tokio::select! {

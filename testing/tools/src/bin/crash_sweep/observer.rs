@@ -31,7 +31,6 @@ pub(crate) struct Released {
     pub(crate) what: Option<Signable>,
 }
 
-/// Reads the recordings of the victim's peers and of its client.
 pub(crate) struct PeerObserver {
     codec: Codec,
     spec: Arc<Spec>,
@@ -42,23 +41,19 @@ pub(crate) struct PeerObserver {
     shown: BTreeSet<(Slot, Root)>,
     /// By validator and root: the victim may send the same signature again.
     released: BTreeMap<(GroupKey, Root), Released>,
-    /// The number of signatures.
     seen: u64,
     /// When the first partial signature of each duty arrived at a peer, nanoseconds since genesis.
     arrived: BTreeMap<(Slot, DutyKind), i64>,
     /// The values that the victim sent in consensus, by duty, round and type of message.
     said: BTreeMap<(Slot, DutyKind, u64, String), BTreeSet<[u8; 32]>>,
-    /// How often each peer was disconnected from the victim.
     disconnects: Vec<u64>,
 }
 
-/// One peer's recording, read as it grows.
 struct Recording {
     directory: PathBuf,
     read: BTreeMap<PathBuf, Lines>,
 }
 
-/// A line of a recording.
 #[derive(Deserialize)]
 struct Line {
     at: i64,
@@ -66,7 +61,6 @@ struct Line {
 }
 
 impl PeerObserver {
-    /// Reads the recordings of peers in these directories, and the data of the victim's client.
     pub(crate) fn new(
         codec: Codec,
         spec: Arc<Spec>,
@@ -142,7 +136,6 @@ impl PeerObserver {
         self.arrived.get(&(slot, kind)).copied()
     }
 
-    /// How often each peer was disconnected from the victim.
     pub(crate) fn disconnects(&self) -> &[u64] {
         &self.disconnects
     }

@@ -4,10 +4,8 @@ use std::path::PathBuf;
 
 use devnet::run;
 
-/// The options of a sweep.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// The `phalanx` program.
     pub program: PathBuf,
     /// It tests every Nth system call.
     pub every: usize,
@@ -15,7 +13,6 @@ pub(crate) struct Options {
     pub rounds: usize,
     /// The names of the system calls to test; if empty, all that write to a file or a socket.
     pub system_calls: Vec<String>,
-    /// Which parts are done.
     pub parts: Vec<Part>,
     /// Duration of a slot, milliseconds.
     pub slot_ms: u64,
@@ -23,12 +20,10 @@ pub(crate) struct Options {
     pub dir: Option<PathBuf>,
 }
 
-/// A part of the sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// Disables the ledger's syncs, which the sweep must detect.
     Proof,
-    /// Kills at system calls.
     Kills,
     /// System calls on the ledger's files that fail.
     Faults,
@@ -37,13 +32,11 @@ pub(crate) enum Part {
 }
 
 impl Options {
-    /// Everything, at every system call.
     pub(crate) fn new(program: PathBuf) -> Options {
         let parts = vec![Part::Proof, Part::Kills, Part::Faults, Part::Disk];
         Options { program, every: 1, rounds: 1, system_calls: Vec::new(), parts, slot_ms: 2000, dir: None }
     }
 
-    /// The options of the cluster.
     pub(crate) fn run(&self, nodes: u8, validators: u64) -> run::Options {
         run::Options {
             nodes,

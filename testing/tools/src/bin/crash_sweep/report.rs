@@ -7,12 +7,10 @@ use std::time::Duration;
 /// The most violations whose text is kept. Further ones are only counted.
 const KEPT: usize = 64;
 
-/// The results of a sweep.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
     /// The system calls of a slot without kills and faults, by place.
     pub slot: BTreeMap<String, u64>,
-    /// Results by type of test and place.
     pub rows: BTreeMap<(String, String), Row>,
     /// Tests whose system call did not come in the slot.
     pub not_reached: u64,
@@ -22,32 +20,25 @@ pub(crate) struct Report {
     pub ready: Spread,
     /// The number of released signatures and responses to the validator client that were checked.
     pub released: u64,
-    /// The violations.
     pub violations: Vec<String>,
     /// Parts that this machine cannot do, and why.
     pub skipped: Vec<String>,
 }
 
-/// The results at one place.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Row {
-    /// The number of tests.
     pub points: u64,
-    /// The number of violations.
     pub violated: u64,
 }
 
-/// Some durations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Spread(Vec<Duration>);
 
 impl Spread {
-    /// One more.
     pub(crate) fn add(&mut self, duration: Duration) {
         self.0.push(duration);
     }
 
-    /// A percentile.
     pub(crate) fn percentile(&self, percent: usize) -> Option<Duration> {
         let mut sorted = self.0.clone();
         sorted.sort();
@@ -61,7 +52,6 @@ impl Report {
         self.violations.is_empty() && self.points() > 0 && self.released > 0
     }
 
-    /// The number of all tests.
     pub(crate) fn points(&self) -> u64 {
         self.rows.values().map(|row| row.points).sum()
     }

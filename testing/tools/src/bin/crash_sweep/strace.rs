@@ -11,7 +11,6 @@ use tokio::time::timeout;
 use crate::call::Call;
 use devnet::Error;
 
-/// Longest time to attach.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// System calls that write to a file or a socket.
@@ -35,12 +34,9 @@ pub(crate) const OUTGOING: &[&str] = &[
     "fallocate",
 ];
 
-/// The calls to trace, and a fault to inject.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch {
-    /// A process or a thread.
     pub(crate) id: u32,
-    /// Whether to trace all threads of the process.
     pub(crate) whole_process: bool,
     /// Trace only calls on these files; all calls if empty.
     pub(crate) files: Vec<PathBuf>,
@@ -78,7 +74,6 @@ impl Tracer {
         Ok(Tracer { child, trace })
     }
 
-    /// Detaches and returns the traced calls.
     pub(crate) async fn end(mut self) -> Vec<Call> {
         if let Some(id) = self.child.id() {
             // With SIGTERM `strace` detaches properly; with SIGKILL it would not.
@@ -119,7 +114,6 @@ async fn attached(child: &mut Child, id: u32) -> Result<(), Error> {
     Err(Error::Tracing(format!("strace does not attach to {id}: {said}")))
 }
 
-/// Whether this process has the capability `CAP_SYS_PTRACE`.
 fn may_trace_any_process() -> bool {
     const CAP_SYS_PTRACE: u64 = 1 << 19;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

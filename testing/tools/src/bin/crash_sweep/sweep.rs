@@ -24,10 +24,8 @@ use crate::options::{Options, Part};
 use crate::report::Report;
 use crate::{checks, faults, full_disk, kills, self_test, strace};
 
-/// The end of a sweep.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// It ran.
     Done(Box<Report>),
     /// This machine cannot run it, for this reason.
     Skipped(String),

@@ -4,14 +4,12 @@ use std::path::PathBuf;
 
 use devnet::Error;
 
-/// Threads of a node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Threads {
     /// The main thread of the process with the engine, whose id is that of the process.
     pub(crate) process: u32,
     /// Whether that is another process than the keeper's.
     pub(crate) is_confined: bool,
-    /// The ledger, in the keeper's process.
     pub(crate) ledger: u32,
 }
 

@@ -25,7 +25,6 @@ pub(crate) struct Accepted {
     pub(crate) preferences: BTreeSet<Place>,
 }
 
-/// One request and its response.
 #[derive(Deserialize)]
 struct Exchange {
     method: String,
@@ -79,7 +78,6 @@ struct Preferences {
 }
 
 impl Accepted {
-    /// Reads the record, one exchange a line.
     pub(crate) fn read(record: impl BufRead) -> Result<Accepted, Error> {
         let mut accepted = Accepted::default();
         for line in record.lines() {
@@ -117,7 +115,6 @@ impl Accepted {
 }
 
 impl Exchange {
-    /// The accepted items of a batch.
     fn accepted<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
         let items =
             self.body.as_array().ok_or_else(|| format!("the body of {} is not a JSON list", self.path))?;

@@ -30,7 +30,6 @@ use url::Url;
 use exchanges::Accepted;
 use rows::{Cluster, Row};
 
-/// The timeout for a beacon node's response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between two recordings of the duties. A reorg may change an epoch's duties early on.
 const RECORD_INTERVAL: Duration = Duration::from_secs(4);

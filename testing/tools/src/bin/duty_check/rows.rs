@@ -14,16 +14,13 @@ const SUBCOMMITTEES: usize = 4;
 /// Missing duties that are named.
 const NAMED: usize = 16;
 
-/// What is checked.
 pub(crate) struct Cluster {
     pub(crate) validators: RangeInclusive<u64>,
     pub(crate) fee_recipient: Address,
-    /// Validators whose exits are expected.
     pub(crate) leaving: Vec<ValidatorIndex>,
     pub(crate) slots: Range<u64>,
 }
 
-/// The duties of one type.
 pub(crate) struct Row {
     name: &'static str,
     expected: usize,
@@ -36,7 +33,6 @@ pub(crate) struct Row {
 type Duty = (Place, bool);
 
 impl Cluster {
-    /// A row for each type of duty.
     pub(crate) fn rows(&self, inclusion: &Inclusion, accepted: &Accepted) -> Vec<Row> {
         let attesters = self.duties(|slot| inclusion.attesters(slot).collect());
         let proposers = self.duties(|slot| inclusion.proposer(slot).into_iter().collect());
@@ -129,12 +125,10 @@ impl Cluster {
         self.slots.clone().flat_map(of_slot).collect()
     }
 
-    /// The duties of the cluster's validators.
     fn own(&self, duties: &[Duty]) -> Vec<Duty> {
         duties.iter().copied().filter(|((.., validator), _)| self.validators.contains(validator)).collect()
     }
 
-    /// The contributions due from the cluster's validators, each with its subcommittee.
     fn contributions(&self, inclusion: &Inclusion) -> BTreeSet<Place> {
         let mut due = BTreeSet::new();
         for slot in self.slots.clone() {
@@ -149,7 +143,6 @@ impl Cluster {
     }
 }
 
-/// Counts duties, each given with whether it was done.
 fn row<D: Ord + fmt::Debug>(name: &'static str, duties: impl Iterator<Item = (D, bool)>) -> Row {
     let (mut expected, mut missing) = (0, BTreeSet::new());
     for (duty, is_done) in duties {
@@ -161,7 +154,6 @@ fn row<D: Ord + fmt::Debug>(name: &'static str, duties: impl Iterator<Item = (D,
     Row { name, expected, missing: missing.len(), named: first(&missing) }
 }
 
-/// The first of some duties.
 pub(crate) fn first<D: fmt::Debug>(duties: &BTreeSet<D>) -> String {
     format!("{:?}", duties.iter().take(NAMED).collect::<Vec<_>>())
 }

@@ -9,7 +9,6 @@ use super::number::{Number, interpolate};
 use super::secrets::{Family, Secrets, open};
 use super::transcript::Transcript;
 
-/// Something the listener knows.
 struct Known {
     what: String,
     value: Number,
@@ -18,7 +17,6 @@ struct Known {
     is_said: bool,
 }
 
-/// What the listener knows, and what it searches for.
 pub(crate) struct Listener<'a> {
     transcript: &'a Transcript,
     known: Vec<Known>,
@@ -29,12 +27,10 @@ pub(crate) struct Listener<'a> {
     hidden: BTreeMap<Number, String>,
     /// Points that decrypt shares of others, without their sign.
     envelope_keys: BTreeMap<[u8; 48], String>,
-    /// What it has found.
     pub(crate) found: BTreeSet<String>,
 }
 
 impl<'a> Listener<'a> {
-    /// A listener that knows all secrets of these operators.
     pub(crate) fn new(transcript: &'a Transcript, secrets: &Secrets, friends: &[PeerIndex]) -> Listener<'a> {
         let is_friend = |owners: &[PeerIndex]| owners.iter().any(|owner| friends.contains(owner));
         let mut listener = Listener {
@@ -65,7 +61,6 @@ impl<'a> Listener<'a> {
         listener
     }
 
-    /// Reads the numbers in the transcript.
     fn read(&mut self) {
         let transcript = self.transcript;
         for ((dealer, validator), opening) in &transcript.openings {
@@ -104,7 +99,6 @@ impl<'a> Listener<'a> {
         self.known.push(Known { what: what.to_owned(), value, inverse, is_said });
     }
 
-    /// Runs all computations.
     pub(crate) fn compute(&mut self) {
         self.combine();
         self.combine_proofs();

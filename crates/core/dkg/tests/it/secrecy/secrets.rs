@@ -34,7 +34,6 @@ pub(crate) struct Agreed {
     pub(crate) sealed: [u8; 96],
 }
 
-/// All secrets of a ceremony.
 #[derive(Default)]
 pub(crate) struct Secrets {
     pub(crate) numbers: Vec<Secret>,

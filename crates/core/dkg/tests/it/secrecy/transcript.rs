@@ -12,14 +12,11 @@ use qbft::PeerIndex;
 
 use sim::ceremony::Simulation;
 
-/// What a listener records.
 #[derive(Default)]
 pub(crate) struct Transcript {
     /// Every string of bytes.
     pub(crate) fields: BTreeSet<Vec<u8>>,
-    /// The commitments and proofs of each dealer with FROST.
     pub(crate) openings: BTreeMap<(PeerIndex, u32), FrostCommitment>,
-    /// The deals of each dealer with Pedersen's algorithm, by session.
     pub(crate) deals: BTreeMap<(PeerIndex, Digest), Deals>,
     /// Shares that a dealer revealed after a complaint: dealer, session, member's share number.
     pub(crate) shown: BTreeMap<(PeerIndex, Digest, u8), [u8; 32]>,
@@ -30,7 +27,6 @@ pub(crate) struct Transcript {
 }
 
 impl Transcript {
-    /// Runs a ceremony to its end.
     pub(crate) fn of(simulation: &mut Simulation) -> Transcript {
         let mut transcript = Transcript::default();
         simulation.run_with(&mut |from, output| {

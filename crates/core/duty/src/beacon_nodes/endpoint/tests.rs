@@ -27,7 +27,6 @@ fn status(head_slot: u64) -> Option<SyncStatus> {
     Some(SyncStatus { head_slot: Slot(head_slot), is_syncing: false, lacks_execution: false })
 }
 
-/// Attestation data that differs from that of every other slot.
 fn vote(slot: u8) -> AttestationData {
     let target = Checkpoint { epoch: Epoch((slot / 8).into()), root: Root([slot; 32]) };
     AttestationData { slot: Slot(slot.into()), beacon_block_root: target.root, target, ..Default::default() }

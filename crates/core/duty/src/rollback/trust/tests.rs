@@ -25,7 +25,6 @@ fn window() -> Window {
     Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu))
 }
 
-/// A node that starts, and what it knows of the time.
 struct Starting {
     trust: Trust,
     time: Clocks,
@@ -45,7 +44,6 @@ impl Starting {
         node
     }
 
-    /// The peer reports what it has seen since then.
     fn receive(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
         self.trust.set_recording_since(PeerIndex(peer), Some(since));
         self.trust.set_linked_since(PeerIndex(peer), Some(since));

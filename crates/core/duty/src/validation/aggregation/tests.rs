@@ -55,7 +55,6 @@ fn selected() -> BTreeMap<Assignment, bool> {
     (1..=4).map(|number| (key(number).into(), number != 4)).collect()
 }
 
-/// What a node that knows everything makes of aggregates.
 fn outcome(set: &Aggregates, own: Option<&Aggregates>, is_late: bool) -> Validity {
     let (decided, on_duty, selected) = (data(), on_duty(), selected());
     let view = AggregatorView {
@@ -95,7 +94,6 @@ fn aggregates_are_validated_field_by_field() {
     }
 }
 
-/// Gives these validators such an aggregate.
 fn give(
     set: &mut Aggregates,
     validators: &[u8],

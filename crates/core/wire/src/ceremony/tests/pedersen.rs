@@ -8,7 +8,6 @@ use super::*;
 const SESSION: [u8; 32] = [0x55; 32];
 const SIGNATURE: [u8; 96] = [0x66; 96];
 
-/// Encodes a message and checks that the peer decodes the same one.
 fn encoded(message: PedersenMessage, channel: Channel) -> Vec<u8> {
     let output = Output::Pedersen { to: PEER, message: Arc::new(message.clone()) };
     assert_eq!(codec(ME).outgoing(&output).expect("it is for a peer").channel, channel);

@@ -13,7 +13,6 @@ use super::Request;
 use crate::samples::COMBINED;
 use crate::script::{DEPENDENT, HEAD, Script};
 
-/// A response whose body has been read in full.
 pub(super) struct ReadResponse {
     status: u16,
     headers: HeaderMap,
@@ -39,7 +38,6 @@ impl ReadResponse {
         serde_json::from_slice(&self.body).expect("JSON")
     }
 
-    /// The list in the plain envelope.
     fn list(&self) -> Vec<Value> {
         self.json()["data"].as_array().expect("a list").clone()
     }
@@ -215,7 +213,6 @@ fn block(request: &Request, response: &ReadResponse) {
     assert_eq!(Some(block.slot().to_string().as_str()), request.path.rsplit('/').next());
 }
 
-/// Returns the public keys that the request looks up.
 pub(super) fn keys(request: &Request) -> Vec<PublicKeyBytes> {
     let ids = match request.kind {
         "validators" => request.json()["ids"].as_array().expect("a list").clone(),

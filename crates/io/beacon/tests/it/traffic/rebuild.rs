@@ -36,7 +36,6 @@ fn bytes_of(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(digits).collect()
 }
 
-/// An item of a list of this kind.
 fn item(kind: &str) -> Value {
     let (root, signature, key) = (Root::default(), signature(0), PublicKeyBytes([0; 48]));
     let checkpoint = json!({ "epoch": "0", "root": root });

@@ -21,7 +21,6 @@ pub(super) struct Recorded {
     pub(super) response: Option<Value>,
 }
 
-/// A body as far as it was kept.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Kept {

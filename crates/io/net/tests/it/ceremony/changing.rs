@@ -9,7 +9,6 @@ use wire::ceremony::CharonVersion;
 use super::node::run;
 use super::running;
 
-/// The plans of all operators that take part.
 pub(super) fn plans(
     running: &NewCluster,
     joining: &[NodeKey],

@@ -14,7 +14,6 @@ const SYNC: &str = "/charon/dkg/sync/1.0.0/";
 const SHARES: &str = "/charon/dkg/frost/2.0.0/round1/p2p";
 const LIAR: PeerIndex = PeerIndex(1);
 
-/// A report of that step in the ceremony of that definition.
 fn report(step: u8, definition_hash: [u8; 32]) -> Vec<u8> {
     let signature = key_pair(&key(1)).sign(&definition_hash).expect("it signs everything");
     let length = u8::try_from(signature.len()).expect("it is short");

@@ -19,7 +19,6 @@ use crate::cluster::TIMEOUT;
 const FIRST: PeerIndex = PeerIndex(0);
 const SECOND: PeerIndex = PeerIndex(1);
 
-/// Two operators that have joined each other.
 async fn two() -> (Operator, Operator) {
     let mut both = start_all((0..2).map(|me| config(me, 2))).await.into_iter();
     let (mut first, mut second) = (both.next().expect("two"), both.next().expect("two"));

@@ -92,7 +92,6 @@ impl Node {
         Node { operator, plan, ceremony, journal: Vec::new(), inputs: VecDeque::new(), result: None }
     }
 
-    /// The next input, as a journal entry.
     async fn next(&mut self) -> Entry {
         loop {
             if let Some(input) = self.inputs.pop_front() {

@@ -30,7 +30,6 @@ impl FalseRelay {
         format!("{}/p2p/{}", self.listener.address, peer_id(&key(self.number).public_key()))
     }
 
-    /// Accepts the connection of a node.
     pub(super) async fn accept(&mut self) {
         self.node = Some(self.listener.accept().await);
     }

@@ -32,7 +32,6 @@ const NEVER_RUN_THE_ORIGINALS: &str = "THE ORIGINAL KEYS MUST NEVER RUN AGAIN. I
 const KEYS_STAY_ON_DISK: &str = "Your node keeps a copy of the full keys until the change has ended. Keep the original keystores until the validators attest.";
 
 impl CheckedChange {
-    /// Checks a removal of validators, and describes what it means for each of them.
     pub(in crate::command::changes) fn of_removal(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,
@@ -91,7 +90,6 @@ impl CheckedChange {
         Ok(checked)
     }
 
-    /// Checks that the nodes are ready for the change, and adds what their restart costs.
     fn with_joint_restart(
         mut self,
         pending_changes: &PendingChanges<'_>,

@@ -144,7 +144,6 @@ impl CheckedSuggestion<'_> {
     }
 }
 
-/// Returns the host part of `host:port` or of a multiaddr.
 fn without_port(address: &str) -> &str {
     if address.starts_with('/') {
         return address.split('/').nth(2).unwrap_or(address);

@@ -29,7 +29,6 @@ pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "If you use a validator
 pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exit signatures do not carry over to the lower threshold. Anyone who still wants an exit must sign it again after the key \
      rotation.";
 
-/// Describes a group of new validators: how many, their fee recipient and their withdrawal address.
 pub(super) fn describe_group(group: &NewValidators) -> String {
     format!(
         "{}:\n  fee recipient       {}\n  withdrawal address  {}",

@@ -9,7 +9,6 @@ use super::*;
 use crate::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 
 const SLOT_NS: i64 = 6_000_000_000;
-/// The exit: its slot and its validator.
 const EXIT: (Slot, ValidatorIndex) = (Slot(3), ValidatorIndex(5));
 
 fn keys(validators: std::ops::Range<u64>) -> Vec<GroupKey> {

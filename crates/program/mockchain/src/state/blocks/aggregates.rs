@@ -16,7 +16,6 @@ use super::BlockChecks;
 /// also listed separately.
 #[derive(Default)]
 pub(super) struct Votes {
-    /// The validators that attested to the correct target of an epoch.
     pub(super) targets: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
     /// The validators that earn the head reward from the block being processed. If that block is in slot N, their attestations are for slot
     /// N - 1, and have the correct target and head.

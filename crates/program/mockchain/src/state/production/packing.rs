@@ -37,7 +37,6 @@ impl ChainState {
         waiting
     }
 
-    /// Builds the sync aggregate for a block in `slot`, from the signatures over `parent` that the chain received for the previous slot.
     pub(super) fn waiting_sync(&self, slot: Slot, parent: &Block) -> SyncSignature {
         let committee = self.schedule.sync_committee(self.spec.epoch_of(slot));
         let before = Slot(slot.0.saturating_sub(1));

@@ -14,7 +14,6 @@ impl Driver {
         self.get(&format!("eth/v2/validator/aggregate_attestation?{query}")).await
     }
 
-    /// The chain's aggregate of a committee.
     pub(crate) async fn aggregate(&self, data: AttestationData, committee: u64) -> Attestation {
         let (status, response) = self.gather_votes(data.slot.0, data.root(), committee).await;
         assert_eq!(status, 200, "{response}");

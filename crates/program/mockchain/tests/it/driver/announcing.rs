@@ -48,7 +48,6 @@ impl Driver {
         self.post("eth/v1/beacon/pool/voluntary_exits", &json!(exit)).await
     }
 
-    /// The status of a validator on the chain.
     pub(crate) async fn status(&self, validator: u64) -> String {
         let (_, response) = self.get(&format!("eth/v1/beacon/states/head/validators/{validator}")).await;
         response["data"]["status"].as_str().expect("a status").to_owned()

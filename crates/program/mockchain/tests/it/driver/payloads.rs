@@ -8,11 +8,9 @@ use serde_json::json;
 
 use super::{Driver, Reply, read_response};
 
-/// The fee recipient of all proposers.
 pub(crate) const WANTED: Address = Address([0xBB; 20]);
 
 impl Driver {
-    /// The payload beside a block, signed by its proposer.
     pub(crate) fn signed_payload(&self, proposal: &Proposal) -> SignedOwnPayload {
         let payload = proposal.own_payload().expect("a block with its payload");
         let epoch = self.spec.epoch_of(payload.slot());
@@ -37,7 +35,6 @@ impl Driver {
         read_response(request).await
     }
 
-    /// What the payload committee of a slot votes on.
     pub(crate) async fn payload_data(&self, slot: u64) -> PayloadAttestationData {
         let (status, response) =
             self.get(&format!("eth/v1/validator/payload_attestation_data?slot={slot}")).await;
@@ -59,7 +56,6 @@ impl Driver {
         self.post("eth/v1/beacon/pool/payload_attestations", &json!(votes)).await
     }
 
-    /// The members of a slot's payload committee.
     pub(crate) fn payload_committee(&self, slot: u64) -> Vec<ValidatorIndex> {
         let mut members = self.chain.payload_committee(Slot(slot));
         members.sort_unstable();
@@ -67,7 +63,6 @@ impl Driver {
         members
     }
 
-    /// The signed preferences of the proposer of a slot.
     pub(crate) async fn preferences(&self, slot: u64) -> SignedProposerPreferences {
         let epoch = self.spec.epoch_of(Slot(slot));
         let (status, duties) = self.get(&format!("eth/v2/validator/duties/proposer/{epoch}")).await;

@@ -44,7 +44,6 @@ impl Driver {
         self.get(&format!("eth/v1/validator/sync_committee_contribution?{query}")).await
     }
 
-    /// The chain's contribution of a subcommittee.
     pub(crate) async fn contribution(&self, slot: u64, part: u64, head: Root) -> SyncCommitteeContribution {
         let (status, response) = self.gather(slot, part, head).await;
         assert_eq!(status, 200, "{response}");
@@ -52,7 +51,6 @@ impl Driver {
         SyncCommitteeContribution::from_json(self.spec.preset, json.as_bytes()).expect("a contribution")
     }
 
-    /// Returns a subcommittee's members, by position.
     pub(crate) fn subcommittee(&self, slot: u64, part: u64) -> Vec<ValidatorIndex> {
         let positions = self.chain.sync_committee(Slot(slot));
         let size = positions.len() / 4;

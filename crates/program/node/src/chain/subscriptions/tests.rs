@@ -48,7 +48,6 @@ impl Endpoint {
         requests
     }
 
-    /// The requests in the middle of that slot, which the endpoint accepts.
     fn in_slot(&mut self, slot: u64) -> Vec<Vec<u64>> {
         self.sent.renew(&self.wanted, Slot(slot), &self.spec);
         self.wanted.drop_past(Slot(slot), &self.spec);

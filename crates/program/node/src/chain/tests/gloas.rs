@@ -12,7 +12,6 @@ use eth::{
 
 use super::*;
 
-/// The requests that a beacon node got: method and path.
 type Requests = Arc<Mutex<Vec<String>>>;
 
 /// Creates a client for a Gloas chain whose beacon node responds with `reply`, given each request's query string and sequence number.

@@ -17,7 +17,6 @@ const EVENTS: &str = "/eth/v1/events";
 const DATA: &str = "/eth/v1/validator/attestation_data";
 const FEES: &str = "/eth/v1/validator/prepare_beacon_proposer";
 
-/// A mock beacon node, with the paths that were requested from it.
 struct Endpoint {
     url: url::Url,
     requested: Arc<Mutex<Vec<String>>>,

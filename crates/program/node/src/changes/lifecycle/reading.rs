@@ -20,7 +20,6 @@ use crate::keeper::openness::UnconfinedReason;
 /// operator's status display, and any failures to read the facts.
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
-    /// Why a backup is due.
     pub(super) backup_due: Option<BackupNeed>,
     /// How many validators the next lock removes, if it changes nothing else.
     pub(super) leaving_validators: Option<NonZeroUsize>,

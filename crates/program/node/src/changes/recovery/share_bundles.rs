@@ -237,7 +237,6 @@ impl ShareBundles {
         Ok(())
     }
 
-    /// Returns this node's position among the operators of the lock with this hash.
     fn own_position_in(&self, lock_hash: Root) -> Option<PeerIndex> {
         let summary = self.locks.summaries().into_iter().find(|summary| summary.hash == lock_hash)?;
         summary.position(&self.me)

@@ -134,7 +134,6 @@ impl Said {
     }
 }
 
-/// What has the validator's key share.
 #[derive(Clone, Copy, Debug)]
 enum Holder {
     Keystores,

@@ -37,7 +37,6 @@ async fn end_in(
     tokio::time::timeout(Duration::from_secs(120), node.run(shutdown, &restart)).await.expect("the node ends")
 }
 
-/// The genesis of a chain of this age.
 fn genesis(cluster: &cluster::NewCluster, age_s: u64) -> Genesis {
     Genesis {
         genesis_time: store::clock::unix_now() - age_s,

@@ -28,7 +28,6 @@ fn node_key() -> NodeKey {
     NodeKey::from_bytes(&[1; 32]).expect("a small number")
 }
 
-/// Asserts that the input is written as this line, with the bytes in place of each `BYTES`, and that the line is read as the input.
 fn is_written_as(input: &Input, line: &str, bytes: &[&[u8]]) {
     let codec = Codec::new(vec![node_key().public_key(); 4], spec(Preset::Minimal).into());
     let hex = |bytes: &[u8]| serde_json::to_string(&Bytes(bytes.to_vec())).expect("text");

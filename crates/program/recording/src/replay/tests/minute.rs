@@ -36,10 +36,8 @@ const COMMITTEE: u64 = 488;
 /// What a block holds beside blobs, about as much as on mainnet.
 const TRANSACTIONS: usize = 100_000;
 
-/// What happens next.
 enum Event {
     Input(Box<Input>),
-    /// The client does what is due in the slot.
     Client(Slot, Task),
 }
 
@@ -63,12 +61,10 @@ pub(super) struct Minute {
     events: BTreeMap<(Time, u64), Event>,
     now: Time,
     next: u64,
-    /// The slot of each of the client's requests.
     requested: BTreeMap<RequestId, Slot>,
     selected: Vec<(BeaconCommitteeSelection, CommitteeIndex)>,
     sync_selected: Vec<SyncCommitteeSelection>,
     random: u64,
-    /// For how many validators the beacon node was given something, by duty.
     pub(super) published: BTreeMap<DutyKind, usize>,
     /// What came of each input, if somebody watches.
     pub(super) seen: Option<Vec<String>>,
@@ -422,7 +418,6 @@ impl Minute {
         self.later(5, Input::Submit { request: RequestId(self.next), submission });
     }
 
-    /// The client begins a task.
     fn works(&mut self, slot: Slot, task: Task) {
         match task {
             Task::SelectionProofs => {
@@ -483,7 +478,6 @@ impl Minute {
         }
     }
 
-    /// The client signs the data that it requested.
     fn on_response(&mut self, request: RequestId, response: ClientResponse) {
         let Some(slot) = self.requested.remove(&request) else { return };
         match response {

@@ -18,10 +18,8 @@ use crate::backup::collect::collect;
 use crate::backup::content::Backup;
 use crate::backup::restore::restore;
 
-/// What is wrong with the keystores of the present lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flaw {
-    /// The keystores of these numbers are gone.
     Without(&'static [usize]),
     /// No directory is set, as with a remote signer.
     NotSet,
@@ -33,7 +31,6 @@ enum Flaw {
     Damaged,
 }
 
-/// The lock that waits for the switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     None,
@@ -76,7 +73,6 @@ impl Node {
         }
     }
 
-    /// Leaves the result of a ceremony, and returns the present lock and the next one.
     fn change(&self, next: Next, passphrase: Option<&Passphrase>) -> Vec<Lock> {
         let (cluster, history) = match next {
             Next::None => return vec![self.cluster.lock.clone()],

@@ -49,7 +49,6 @@ const ROUND: Duration = Duration::from_secs(2);
 /// shows its operator advice on making it reachable.
 const SILENCE: Duration = Duration::from_secs(15);
 
-/// How often the setup deadlines are checked.
 const TICK: Duration = Duration::from_millis(250);
 
 impl Creator {
@@ -91,7 +90,6 @@ impl Creator {
 
 /// Whether the node that is creating a new cluster accepts another node's request to join it.
 enum Admission {
-    /// The node is accepted as a member of the new cluster.
     Member,
     /// The node is rejected, because another node has already used its invitation to join the cluster. This aborts the cluster's setup.
     Stranger,
@@ -359,7 +357,6 @@ impl Gathering<'_> {
         self.shown = Some((have_joined, whom));
     }
 
-    /// The operators that have joined.
     fn members(&self) -> impl Iterator<Item = PeerIndex> {
         self.creator.invitees().filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator)
     }
@@ -376,7 +373,6 @@ impl Gathering<'_> {
         Some((expires, expires.saturating_sub(u32::try_from(unix_now()).unwrap_or(u32::MAX))))
     }
 
-    /// Aborts setup for all operators.
     fn stop(&mut self, why: String) {
         self.informed.clear();
         self.deciding = None;

@@ -28,7 +28,6 @@ pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Document {
-    /// The cluster lock.
     Lock,
     /// The signed builder registrations that have changed validators' fee recipients or gas limits since the cluster lock was created.
     Fees,

@@ -26,7 +26,6 @@ use crate::Error;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, FAREWELL, Invitation, InvitationError, failed, listed, places, saved};
 
-/// The interval between requests to the inviting node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the cluster node that issued the invitation may be unresponsive before the joining operator is warned.
@@ -108,7 +107,6 @@ impl Newcomer {
         newcomer.save().map(|()| newcomer)
     }
 
-    /// Returns the invitation with which this node is joining the running cluster.
     pub fn invitation(&self) -> &Invitation {
         &self.invitation
     }
@@ -249,7 +247,6 @@ impl Newcomer {
 }
 
 impl Admission {
-    /// Returns the running cluster's verified lock.
     pub fn lock(&self) -> &Arc<Lock> {
         self.pool.lock()
     }

@@ -83,10 +83,6 @@ impl PendingInvitation {
         self.suggestion.is_none() && unix_now() < u64::from(self.expires)
     }
 
-    /// Stores the invitation, replacing any earlier one.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub fn save(&self, stored: &StoredPool) -> Result<(), Error> {
         saved::save(&path(stored), self).map(|()| directory::give_to_owner_of_parent(&path(stored)))
     }

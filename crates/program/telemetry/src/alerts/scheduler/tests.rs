@@ -50,7 +50,6 @@ impl Node {
         }
     }
 
-    /// The titles of the alerts of each message in this time.
     fn run(&mut self, seconds: u64) -> Vec<String> {
         let genesis = Genesis {
             genesis_time: 0,

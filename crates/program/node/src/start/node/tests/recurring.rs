@@ -22,8 +22,10 @@ const ENGINE: &str = "the engine";
 #[derive(Clone, Copy)]
 enum Seen {
     /// In the requests to the beacon node whose paths begin with `path`. A request counts only if its body contains `text`.
-    Request { path: &'static str, text: &'static str },
-    /// In the queries that a peer receives over this subprotocol.
+    Request {
+        path: &'static str,
+        text: &'static str,
+    },
     Query(Subprotocol),
     /// In the brake's file. Its job stands for all jobs of the node's lifecycle, which `changes::lifecycle::jobs` repeats alike.
     BrakeFile,
@@ -33,7 +35,6 @@ const fn request(path: &'static str, text: &'static str) -> Seen {
     Seen::Request { path, text }
 }
 
-/// The recurring actions, each with the task that repeats it.
 const ACTIONS: &[(&str, Seen)] = &[
     (ENGINE, request("/eth/v1/validator/duties/attester/", "\"0\"")),
     (ENGINE, request("/eth/v1/validator/duties/proposer/", "")),

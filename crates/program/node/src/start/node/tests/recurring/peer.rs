@@ -19,9 +19,7 @@ const ME: PeerIndex = PeerIndex(0);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Subprotocol {
-    /// Lock replacement proofs and share bundles.
     Proofs,
-    /// Suggestions, and the operators' responses to them.
     Changes,
 }
 
@@ -33,7 +31,6 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// `node` is the configuration of the node under test.
     pub(super) async fn start(cluster: &NewCluster, node: &Config, spec: &Spec) -> Peer {
         let membership = Membership::load(&node.membership()).expect("the files are sound");
         let mut peers = Vec::new();
