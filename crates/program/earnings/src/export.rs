@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, BufWriter, Write};
+use std::ops::Range;
 
 use cluster::GroupKey;
 use eth::Root;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::calendar::Date;
 use super::fees::Fee;
-use super::figures::{Proposal, Totals};
+use super::figures::Totals;
 use super::file::FileError;
 use super::reader::{Reader, bounds, json, number};
 
@@ -47,6 +48,9 @@ pub(super) struct ExportedDay {
     pub(super) columns: [Vec<i64>; 12],
     /// For each stored epoch: its number, whether it is complete, and the earned and the possible Gwei.
     pub(super) epochs: Vec<(u64, bool, i64, i64)>,
+    /// For each epoch of the last day: its number, and the attestations that were due, included and late.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) inclusion: Vec<(u64, [i64; 3])>,
     pub(super) proposals: Vec<ExportedProposal>,
     /// Each checked block's root, with the result.
     pub(super) fees: Vec<(Root, Fee)>,
@@ -64,15 +68,23 @@ pub(super) struct ExportedProposal {
 }
 
 impl ExportedProposal {
-    fn of(proposal: &Proposal) -> ExportedProposal {
-        ExportedProposal {
-            slot: proposal.slot,
-            validator: proposal.validator,
-            is_missed: proposal.is_missed,
-            consensus_gwei: proposal.consensus_gwei,
-            execution_gwei: proposal.execution_gwei,
-            is_estimated: proposal.is_execution_estimated,
-        }
+    /// The query for the proposals of a range of epochs, in the form that [`of_row`](Self::of_row) reads.
+    pub(super) fn query(slots_per_epoch: u64) -> String {
+        format!(
+            "SELECT epoch * {slots_per_epoch} + slot, validator, is_missed, consensus_gwei, execution_gwei, is_estimated FROM proposals
+             WHERE epoch >= ? AND epoch < ?"
+        )
+    }
+
+    pub(super) fn of_row(row: &rusqlite::Row<'_>) -> rusqlite::Result<ExportedProposal> {
+        Ok(ExportedProposal {
+            slot: number(row, 0)?,
+            validator: number(row, 1)?,
+            is_missed: row.get(2)?,
+            consensus_gwei: row.get(3)?,
+            execution_gwei: row.get(4)?,
+            is_estimated: row.get(5)?,
+        })
     }
 
     /// Returns what the proposal adds to its day. The estimated value of a missed block is not stored, and counts as zero.
@@ -94,7 +106,7 @@ impl ExportedProposal {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Exported {
     pub days: u64,
-    /// The number of days that were left out, because a damaged page of the file holds a part of them.
+    /// The number of days that were left out, because a damaged page of the file holds their totals.
     pub damaged_days: u64,
     pub damaged_rows: usize,
 }
@@ -140,9 +152,11 @@ impl Reader {
             slot_ms: self.calendar.slot_ms,
             slots_per_epoch: self.calendar.slots_per_epoch,
             first_epoch: (!self.due.is_empty()).then_some(self.due.start),
-            operators: self.rows("SELECT node_key FROM operators ORDER BY id", [], |row| {
-                Ok(cluster::text::shown(&row.get::<_, String>(0)?))
-            })?,
+            operators: self.unless_damaged(self.rows(
+                "SELECT node_key FROM operators ORDER BY id",
+                [],
+                |row| Ok(cluster::text::shown(&row.get::<_, String>(0)?)),
+            ))?,
             validators: validators.iter().map(|(_, index, key)| (*index, *key)).collect(),
         })
     }
@@ -160,7 +174,7 @@ impl Reader {
             let slots = bounds(&epochs)
                 .map(|epoch| epoch.saturating_mul(self.calendar.slots_per_epoch.cast_signed()));
             let query = "SELECT block, fee FROM fees WHERE slot >= ? AND slot < ?";
-            self.rows(query, slots, |row| Ok((Root(row.get(0)?), json(row, 1)?)))?
+            self.unless_damaged(self.rows(query, slots, |row| Ok((Root(row.get(0)?), json(row, 1)?))))?
         } else {
             Vec::new()
         };
@@ -179,22 +193,32 @@ impl Reader {
         }
 
         let query = "SELECT epoch, is_complete, earned_gwei, possible_gwei FROM epochs WHERE epoch >= ? AND epoch < ?";
+        let stored = self
+            .rows(query, bounds(&epochs), |row| Ok((number(row, 0)?, row.get(1)?, row.get(2)?, row.get(3)?)));
+        let query = ExportedProposal::query(self.calendar.slots_per_epoch);
+        let proposals = self.rows(&query, bounds(&epochs), ExportedProposal::of_row);
+
+        // Damage to any other table does not cost the day's totals.
         Ok(Some(ExportedDay {
             date: date.to_string(),
-            is_imported: self.is_imported(date)?,
+            is_imported: self.unless_damaged(self.is_imported(date))?,
             total: total.unwrap_or_default().values(),
             validators,
             columns,
-            epochs: self.rows(query, bounds(&epochs), |row| {
-                Ok((number(row, 0)?, row.get(1)?, row.get(2)?, row.get(3)?))
-            })?,
-            proposals: self
-                .blocks(&epochs, i64::MAX)?
-                .iter()
-                .map(|it| ExportedProposal::of(&it.forecast))
-                .collect(),
+            epochs: self.unless_damaged(stored)?,
+            inclusion: self.unless_damaged(self.inclusion(&epochs))?,
+            proposals: self.unless_damaged(proposals)?,
             fees,
         }))
+    }
+
+    fn inclusion(&self, epochs: &Range<u64>) -> Result<Vec<(u64, [i64; 3])>, FileError> {
+        if !self.file.table_exists(None, "inclusion")? {
+            return Ok(Vec::new());
+        }
+
+        let query = "SELECT epoch, due, included, late FROM inclusion WHERE epoch >= ? AND epoch < ?";
+        self.rows(query, bounds(epochs), |row| Ok((number(row, 0)?, [row.get(1)?, row.get(2)?, row.get(3)?])))
     }
 }
 

@@ -80,8 +80,8 @@ const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS imported_days (day INTEGER PRIMARY KEY);";
 
 /// The SQL expression for the history's first epoch, in a query on the table `chain`. It does not depend on that value being intact.
-pub(super) const FIRST_EPOCH: &str =
-    "CASE typeof(first_epoch) WHEN 'integer' THEN first_epoch ELSE (SELECT min(epoch) FROM epochs) END";
+pub(super) const FIRST_EPOCH: &str = "(SELECT min(epoch) FROM (
+    SELECT min(epoch) AS epoch FROM epochs UNION ALL SELECT first_epoch WHERE typeof(first_epoch) = 'integer'))";
 
 /// The amounts that one epoch adds to a day: validator IDs, each with the values of its [`Totals`].
 pub(super) type Added = Vec<(i64, [i64; 12])>;
@@ -152,7 +152,17 @@ pub fn files(path: &Path) -> Vec<PathBuf> {
 
 /// Opens an existing history database. Readers and the writer wait for each other's locks.
 pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
+    set_up(Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?)
+}
+
+/// Like [`connect`], but a file that has lost its end still opens, so that its other pages can be read.
+pub(super) fn connect_to_read(path: &Path) -> Result<Connection, FileError> {
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+    connection.pragma_update(None, "writable_schema", true)?;
+    set_up(connection)
+}
+
+fn set_up(connection: Connection) -> Result<Connection, FileError> {
     connection.busy_timeout(Duration::from_secs(10))?;
     // A confined process has no directory for temporary files.
     connection.pragma_update(None, "temp_store", "MEMORY")?;

@@ -1,13 +1,15 @@
 //! Fills a history from an export: that of a backup, of a damaged file, or of another operator.
 //!
 //! The validators' totals are stored by day, so the epochs of two histories cannot be mixed within a day. A day is therefore replaced as a
-//! whole, and never added to. That is why no import can count anything twice.
+//! whole, and never added to. That is why no import can count anything twice. Only a block's value and its fee check, which are
+//! stored by slot, come from whichever side knows them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::Range;
 use std::path::Path;
 
+use eth::Root;
 use rusqlite::{Connection, params};
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +20,7 @@ use super::file::{
     Added, CLUSTER, FIRST_EPOCH, FileError, HistoryFile, add_missing_tables, add_to_day, added_by, signed,
     validator_id,
 };
-use super::reader::{Reader, bounds};
+use super::reader::{Reader, bounds, totals};
 
 /// The size limit of one line. A day of 100,000 validators takes 6 MB.
 const LINE_BYTES: u64 = 64 << 20;
@@ -239,14 +241,22 @@ impl Import {
         let mut slots = proposed.chain(day.fees.iter().map(|(_, fee)| fee.slot));
         let of_proposals =
             day.proposals.iter().flat_map(|it| [&it.consensus_gwei, &it.execution_gwei]).flatten();
-        let mut amounts = day.columns.iter().flatten().chain(&day.total).chain(of_proposals);
+        let mut amounts = day
+            .columns
+            .iter()
+            .flatten()
+            .chain(&day.total)
+            .chain(of_proposals)
+            .chain(day.inclusion.iter().flat_map(|(_, counts)| counts));
 
         self.latest < Some(date)
             && !matches!(self.origin, Origin::Peer { today } if date > today)
             && day.columns.iter().all(|column| column.len() == day.validators.len())
             && day.validators.iter().all(|index| self.ids.contains_key(index))
+            && day.proposals.iter().map(|it| it.slot).collect::<BTreeSet<_>>().len() == day.proposals.len()
             && day.epochs.is_sorted_by(|earlier, later| earlier.0 < later.0)
             && day.epochs.iter().all(|(epoch, ..)| epochs.contains(epoch))
+            && day.inclusion.iter().all(|(epoch, _)| epochs.contains(epoch))
             && slots.all(|slot| epochs.contains(&self.epoch_of(slot)))
             && amounts.all(|amount| amount.unsigned_abs() < LARGEST)
     }
@@ -255,22 +265,103 @@ impl Import {
         slot / self.calendar.slots_per_epoch
     }
 
-    /// Replaces the history's day if the export has more complete epochs of it.
     fn take(&mut self, file: &Connection, date: Date, day: &ExportedDay) -> Result<(), FileError> {
         let epochs = self.calendar.epochs_of(date, date);
-        let own = "SELECT count(*) FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ?";
-        let own: i64 = file.prepare_cached(own)?.query_row(bounds(&epochs), |row| row.get(0))?;
-        let theirs = day.epochs.iter().filter(|(_, is_complete, ..)| *is_complete).count();
-        if self.origin != Origin::ThisNode && theirs as i64 <= own {
+
+        let has_changed = if self.origin == Origin::ThisNode || self.is_better(file, date, day)? {
+            let own = self.proposals(file, &epochs)?;
+            let kept = self.clear(file, date, &epochs, day)?;
+            add_to_day(file, date, &kept, 1)?;
+            self.insert(file, date, day)?;
+            self.add_values(file, date, own.values())?;
+            self.insert_fees(file, day.fees.iter())?;
+            true
+        } else {
+            // An epoch that is not final may still be taken back, with exactly what this node has added for it.
+            let open = open_epochs(file, &epochs)?;
+            let is_final = |slot: u64| !open.contains(&signed(self.epoch_of(slot)));
+
+            let values = self.add_values(file, date, day.proposals.iter().filter(|it| is_final(it.slot)))?;
+            values + self.insert_fees(file, day.fees.iter().filter(|(_, fee)| is_final(fee.slot)))? > 0
+        };
+
+        if !has_changed {
             self.counts.unchanged_days += 1;
             return Ok(());
         }
-
-        let kept = self.clear(file, date, &epochs, day)?;
-        add_to_day(file, date, &kept, 1)?;
-        self.insert(file, date, day)?;
+        if day.is_imported || self.origin != Origin::ThisNode {
+            file.execute("INSERT OR IGNORE INTO imported_days VALUES (?)", [date.0])?;
+        }
         self.counts.imported_days += 1;
         Ok(())
+    }
+
+    /// Whether the export has more complete epochs of the day, or as many and rows that the history has lost.
+    fn is_better(&self, file: &Connection, date: Date, day: &ExportedDay) -> Result<bool, FileError> {
+        let own = "SELECT count(*) FROM epochs WHERE is_complete AND epoch >= ? AND epoch < ?";
+        let epochs = bounds(&self.calendar.epochs_of(date, date));
+        let own: i64 = file.prepare_cached(own)?.query_row(epochs, |row| row.get(0))?;
+        let theirs = day.epochs.iter().filter(|(_, is_complete, ..)| *is_complete).count() as i64;
+        if theirs != own {
+            return Ok(theirs > own);
+        }
+
+        let mut rows = file.prepare_cached(
+            "SELECT * FROM days WHERE day = ?
+             AND (validator = ? OR validator IN (SELECT id FROM validators WHERE typeof(public_key) = 'blob' AND length(public_key) = 48))",
+        )?;
+        let earned = rows.query_map([date.0.into(), CLUSTER], |row| {
+            let sign = if row.get::<_, i64>(1)? == CLUSTER { 1 } else { -1 };
+            Ok(sign * i128::from(totals(row)?.earned_gwei))
+        })?;
+        let is_own_whole = earned.flatten().sum::<i128>() == 0;
+        let is_theirs_whole =
+            day.columns[0].iter().copied().map(i128::from).sum::<i128>() == day.total[0].into();
+
+        Ok(is_theirs_whole && !is_own_whole)
+    }
+
+    /// Returns the history's readable proposals, by slot.
+    fn proposals(
+        &self,
+        file: &Connection,
+        epochs: &Range<u64>,
+    ) -> Result<BTreeMap<u64, ExportedProposal>, FileError> {
+        let mut query = file.prepare_cached(&ExportedProposal::query(self.calendar.slots_per_epoch))?;
+        let rows = query.query_map(bounds(epochs), |row| Ok(ExportedProposal::of_row(row).ok()))?;
+        let rows: Vec<Option<ExportedProposal>> = rows.collect::<Result<_, _>>()?;
+
+        Ok(rows.into_iter().flatten().map(|it| (it.slot, it)).collect())
+    }
+
+    /// Gives the day's blocks of unknown value the one that `others` have for them, and returns how many got one.
+    fn add_values<'a>(
+        &self,
+        file: &Connection,
+        date: Date,
+        others: impl Iterator<Item = &'a ExportedProposal>,
+    ) -> Result<usize, FileError> {
+        let stored = self.proposals(file, &self.calendar.epochs_of(date, date))?;
+
+        let mut count = 0;
+        for other in others.filter(|other| !other.is_missed && other.execution_gwei.is_some()) {
+            if let Some(own) = stored.get(&other.slot)
+                && (own.validator, own.is_missed, own.execution_gwei) == (other.validator, false, None)
+                && let Some(id) = self.ids.get(&own.validator)
+            {
+                let known = ExportedProposal {
+                    execution_gwei: other.execution_gwei,
+                    is_estimated: other.is_estimated,
+                    ..*own
+                };
+                self.insert_proposal(file, &known)?;
+                for (proposal, sign) in [(own, -1), (&known, 1)] {
+                    add_to_day(file, date, &[CLUSTER, *id].map(|id| (id, proposal.totals().values())), sign)?;
+                }
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
     /// Empties the history's day, and returns the amounts that must be added back because the export lacks them. These are the epochs that
@@ -286,9 +377,7 @@ impl Import {
             day.epochs.iter().map(|(epoch, is_complete, ..)| (*epoch, *is_complete)).collect();
         let mut kept = Added::new();
 
-        let mut open = file.prepare_cached("SELECT epoch FROM open_epochs WHERE epoch >= ? AND epoch < ?")?;
-        let open: Vec<i64> = open.query_map(bounds(epochs), |row| row.get(0))?.collect::<Result<_, _>>()?;
-        for epoch in open {
+        for epoch in open_epochs(file, epochs)? {
             match added_by(file, epoch.cast_unsigned())? {
                 Some(added) if !theirs.contains_key(&epoch.cast_unsigned()) => kept.extend(added),
                 _ => drop(file.execute("DELETE FROM open_epochs WHERE epoch = ?", [epoch])?),
@@ -297,6 +386,7 @@ impl Import {
 
         let is_final = "epoch >= ? AND epoch < ? AND epoch NOT IN (SELECT epoch FROM open_epochs)";
         file.execute(&format!("UPDATE epochs SET is_complete = 0 WHERE {is_final}"), bounds(epochs))?;
+        file.execute(&format!("DELETE FROM inclusion WHERE {is_final}"), bounds(epochs))?;
         file.execute("DELETE FROM days WHERE day = ?", [date.0])?;
 
         let mut remove = file.prepare_cached(&format!(
@@ -304,8 +394,9 @@ impl Import {
              RETURNING epoch * {} + slot, validator, is_missed, consensus_gwei, execution_gwei, is_estimated",
             self.calendar.slots_per_epoch
         ))?;
-        let removed: Vec<Option<ExportedProposal>> =
-            remove.query_map(bounds(epochs), |row| Ok(proposal(row).ok()))?.collect::<Result<_, _>>()?;
+        let removed: Vec<Option<ExportedProposal>> = remove
+            .query_map(bounds(epochs), |row| Ok(ExportedProposal::of_row(row).ok()))?
+            .collect::<Result<_, _>>()?;
 
         let their_slots = BTreeSet::from_iter(day.proposals.iter().map(|it| it.slot));
         for own in removed.into_iter().flatten() {
@@ -333,16 +424,30 @@ impl Import {
             self.insert_proposal(file, proposal)?;
         }
 
-        // This node's own fee check stays, unless it was inconclusive.
+        let mut insert = file.prepare_cached("INSERT OR REPLACE INTO inclusion VALUES (?, ?, ?, ?)")?;
+        for (epoch, [due, included, late]) in &day.inclusion {
+            insert.execute(params![signed(*epoch), due, included, late])?;
+        }
+        Ok(())
+    }
+
+    /// Returns how many fee checks are new. This node's own stays, unless it was inconclusive.
+    fn insert_fees<'a>(
+        &self,
+        file: &Connection,
+        fees: impl Iterator<Item = &'a (Root, Fee)>,
+    ) -> Result<usize, FileError> {
         let mut insert = file.prepare_cached(
             "INSERT INTO fees VALUES (?, ?, ?, ?, ?) ON CONFLICT DO UPDATE
-             SET block = excluded.block, is_known = excluded.is_known, fee = excluded.fee WHERE NOT is_known",
+             SET block = excluded.block, is_known = excluded.is_known, fee = excluded.fee WHERE excluded.is_known AND NOT is_known",
         )?;
-        for (block, fee) in &day.fees {
+
+        let mut count = 0;
+        for (block, fee) in fees {
             let fee = Fee { time: self.calendar.time_of_slot(fee.slot), ..fee.clone() };
             let json = serde_json::to_string(&fee).expect("numbers and texts are representable in JSON");
             let is_known = fee.outcome != FeeOutcome::Unknown;
-            insert.execute(params![
+            count += insert.execute(params![
                 signed(fee.slot),
                 signed(self.epoch_of(fee.slot)),
                 block.0,
@@ -350,11 +455,7 @@ impl Import {
                 json
             ])?;
         }
-
-        if day.is_imported || self.origin != Origin::ThisNode {
-            file.execute("INSERT OR IGNORE INTO imported_days VALUES (?)", [date.0])?;
-        }
-        Ok(())
+        Ok(count)
     }
 
     fn insert_proposal(&self, file: &Connection, it: &ExportedProposal) -> rusqlite::Result<usize> {
@@ -372,13 +473,7 @@ impl Import {
     }
 }
 
-fn proposal(row: &rusqlite::Row<'_>) -> rusqlite::Result<ExportedProposal> {
-    Ok(ExportedProposal {
-        slot: row.get::<_, i64>(0)?.cast_unsigned(),
-        validator: row.get::<_, i64>(1)?.cast_unsigned(),
-        is_missed: row.get(2)?,
-        consensus_gwei: row.get(3)?,
-        execution_gwei: row.get(4)?,
-        is_estimated: row.get(5)?,
-    })
+fn open_epochs(file: &Connection, epochs: &Range<u64>) -> rusqlite::Result<Vec<i64>> {
+    let mut open = file.prepare_cached("SELECT epoch FROM open_epochs WHERE epoch >= ? AND epoch < ?")?;
+    open.query_map(bounds(epochs), |row| row.get(0))?.collect()
 }

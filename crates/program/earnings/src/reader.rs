@@ -23,7 +23,7 @@ use super::figures::{
     Day, EpochEarnings, Gap, LastDay, Loss, MissedBlock, PaidDuty, Participation, Period, Proposal, Report,
     Source, Summary, Totals, ValidatorEarnings,
 };
-use super::file::{CLUSTER, FIRST_EPOCH, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
+use super::file::{CLUSTER, FIRST_EPOCH, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect_to_read, signed};
 use super::income::Block;
 
 /// The number of recent epochs whose earnings a [`Summary`] lists.
@@ -59,18 +59,33 @@ impl Reader {
     /// Opens the earnings database at `path`. `now`, the current Unix time in seconds, determines today's date and which epochs should
     /// already have rewards.
     pub fn open(path: &Path, now: u64) -> Result<Reader, FileError> {
-        let file = connect(path)?;
-        let query = format!(
-            "SELECT genesis_time, slot_ms, slots_per_epoch, {FIRST_EPOCH}, (SELECT max(epoch) + 1 FROM epochs) FROM chain"
-        );
-        let (calendar, first, end) = file.query_row(&query, [], |row| {
-            let calendar = Calendar {
-                genesis_time: number(row, 0)?,
-                slot_ms: number(row, 1)?,
-                slots_per_epoch: number(row, 2)?,
-            };
-            Ok((calendar, optional(row, 3)?, optional(row, 4)?))
-        })?;
+        let file = connect_to_read(path)?;
+        let calendar =
+            file.query_row("SELECT genesis_time, slot_ms, slots_per_epoch FROM chain", [], |row| {
+                Ok(Calendar {
+                    genesis_time: number(row, 0)?,
+                    slot_ms: number(row, 1)?,
+                    slots_per_epoch: number(row, 2)?,
+                })
+            })?;
+
+        let bounds =
+            |query: &str| file.query_row(query, [], |row| Ok((optional(row, 0)?, optional(row, 1)?)));
+        let of_epochs = format!("SELECT {FIRST_EPOCH}, (SELECT max(epoch) + 1 FROM epochs) FROM chain");
+        let (first, end) = match bounds(&of_epochs).map_err(FileError::from) {
+            // The days are worth saving without their epochs.
+            Err(error) if error.is_damage() => {
+                let (first, last) =
+                    bounds("SELECT (SELECT min(day) FROM days), (SELECT max(day) FROM days)")?;
+                let epochs = |day: u64| {
+                    let date = Date::at(day.saturating_mul(86_400));
+                    calendar.epochs_of(date, date)
+                };
+                (first.map(|day| epochs(day).start), last.map(|day| epochs(day).end))
+            }
+            found => found?,
+        };
+
         // The epoch that has just ended may still be collected.
         let end = end.unwrap_or(0).max(calendar.epoch_at(now).saturating_sub(1));
         let due = first.map_or(0..0, |first| first.max(end.saturating_sub(MOST_EPOCHS))..end.max(first));
@@ -93,18 +108,25 @@ impl Reader {
         } else {
             None
         };
+
+        // A restored history has no unreadable rows, but still lacks them.
+        let (total, validators) = (Period::of(&days), self.by_validator(sums)?);
+        let of_validators =
+            validators.iter().fold(0, |sum: i64, it| sum.saturating_add(it.totals.earned_gwei));
+        let lacks_rows = of_validators != total.totals.earned_gwei;
+
         Ok(Report {
             history_begins,
             last_epoch: self.file.query_row(latest, bounds(&epochs), |row| optional(row, 0))?,
-            total: Period::of(&days),
+            total,
             days,
-            validators: self.by_validator(sums)?,
+            validators,
             proposals: self.proposals(&epochs, i64::MAX)?,
             fees: self.fees(&epochs)?,
             losses: self.losses(&epochs, i64::MAX)?,
             operators: self.operators(first, last)?,
             gaps: self.gaps(self.due_of(&epochs))?,
-            damaged_rows: self.damaged_rows(),
+            damaged_rows: self.damaged_rows().max(lacks_rows.into()),
         })
     }
 
@@ -518,6 +540,17 @@ impl Reader {
         self.damaged.borrow().len()
     }
 
+    /// Returns nothing in place of a result that a damaged page has prevented, and counts that as a damaged row.
+    pub(super) fn unless_damaged<T: Default>(&self, result: Result<T, FileError>) -> Result<T, FileError> {
+        match result {
+            Err(error) if error.is_damage() => {
+                self.damaged.borrow_mut().insert(0);
+                Ok(T::default())
+            }
+            result => result,
+        }
+    }
+
     /// Runs a query, and skips each row that `read` rejects.
     pub(super) fn rows<T>(
         &self,
@@ -575,7 +608,7 @@ fn name(row: &Row<'_>) -> rusqlite::Result<String> {
 
 /// Reads reward amounts and duty counts from a query result. The row must hold the fields of `Totals` in order, starting at its third
 /// column.
-fn totals(row: &Row<'_>) -> rusqlite::Result<Totals> {
+pub(super) fn totals(row: &Row<'_>) -> rusqlite::Result<Totals> {
     let mut totals = Totals::default();
     for (field, column) in totals.fields().into_iter().zip(2..) {
         *field = row.get(column)?;

@@ -55,7 +55,16 @@ fn import(file: &HistoryFile, export: &[u8]) -> Result<[u64; 3], ImportError> {
 /// The parts of a report that never expire.
 fn lasting(file: &HistoryFile) -> Value {
     let report = report(file, NOW);
-    json!([report.total, report.validators, report.proposals, report.fees, report.gaps])
+    let summary =
+        Reader::open(file.path(), GENESIS + NOW * 384).and_then(|it| it.summary()).expect("a summary");
+    json!([
+        report.total,
+        report.validators,
+        report.proposals,
+        report.fees,
+        report.gaps,
+        summary.last_day.attestations
+    ])
 }
 
 fn sources(file: &HistoryFile) -> Vec<&'static str> {
@@ -97,6 +106,7 @@ fn the_format_is_pinned() {
                 [9_540, -400], [9_540, 540], [0, 0], [9_000, 0], [0, 0], [0, 0], [1, 1], [1, 0], [1, 1], [1, 0], [1, 0], [0, 0],
             ],
             "epochs": [[10, true, 9_140, 10_080]],
+            "inclusion": [[10, [2, 1, 0]]],
             "proposals": [{
                 "slot": 321, "validator": 0, "is_missed": false, "consensus_gwei": 9_000, "execution_gwei": null, "is_estimated": false,
             }],
@@ -168,6 +178,85 @@ fn an_import_keeps_the_blocks_and_the_latest_epochs_that_the_export_lacks() {
 }
 
 #[test]
+fn a_blocks_value_comes_from_whichever_side_knows_it() {
+    let with_value = |epochs: &[u64]| {
+        let (place, file) = with_epochs(epochs);
+        run(
+            &file,
+            "DELETE FROM fees; UPDATE proposals SET execution_gwei = 34;
+             UPDATE days SET execution_reported_gwei = 34 WHERE validator <= 1",
+        );
+        (place, file)
+    };
+    let without_value = |epochs: &[u64]| {
+        let (place, file) = with_epochs(epochs);
+        run(&file, "DELETE FROM fees");
+        (place, file)
+    };
+
+    for ((_own_place, own), (_peer_place, peer)) in [
+        (with_value(&[10]), without_value(&[10, 11])),
+        (without_value(&[10, 11]), with_value(&[10])),
+        (without_value(&[10, 11]), with_value(&[10, 11])),
+    ] {
+        for expected in [[1, 0, 0], [0, 1, 0]] {
+            assert_eq!(import(&own, &export(&peer)).expect("imported"), expected);
+            assert_eq!(lasting(&own), lasting(&with_value(&[10, 11]).1));
+        }
+    }
+}
+
+#[test]
+fn a_restored_history_has_its_last_day() {
+    let (place, file) = with_epochs(&[NOW - 4, NOW - 3]);
+    let restored = HistoryFile::new(place.path().join("restored"), &spec(), Vec::new());
+    restore_history(restored.path(), &export(&file)).expect("restored");
+
+    assert_eq!(lasting(&restored)[5], json!([[2, 1, 0], [2, 1, 0], null]));
+}
+
+#[test]
+fn a_lost_row_is_reported_also_after_a_restore_until_an_import_repairs_it() {
+    let (_peer_place, peer) = with_epochs(&[10, DAY + 5]);
+    for damage in [
+        "UPDATE days SET earned_gwei = 'x' WHERE day = 20454 AND validator = 2",
+        "UPDATE validators SET public_key = 'x' WHERE id = 2",
+    ] {
+        let (place, own) = with_epochs(&[10, DAY + 5]);
+        run(&own, damage);
+        let restored = HistoryFile::new(place.path().join("restored"), &spec(), Vec::new());
+        restore_history(restored.path(), &export(&own)).expect("restored");
+        assert_eq!(import(&peer, &export(&own)).expect("imported"), [0, 2, 0], "{damage}");
+
+        for file in [own, restored] {
+            assert_eq!(report(&file, NOW).damaged_rows, 1, "{damage}");
+            import(&file, &export(&peer)).expect("imported");
+            assert_eq!(lasting(&file), lasting(&peer), "{damage}");
+        }
+    }
+}
+
+#[test]
+fn damage_beside_the_daily_totals_costs_none_of_them() {
+    for table in ["proposals", "fees", "imported_days", "epochs", "inclusion", "operators", "the end"] {
+        let (_place, file) = with_epochs(&[10, DAY + 5]);
+        let query = "SELECT ifnull((SELECT rootpage FROM sqlite_schema WHERE name = ?), 0)";
+        let page = rusqlite::Connection::open(file.path())
+            .and_then(|it| it.query_row(query, [table], |row| row.get::<_, u32>(0)));
+
+        let mut bytes = std::fs::read(file.path()).expect("read");
+        match page.expect("found") as usize {
+            0 => bytes.truncate(bytes.len() - 4_096),
+            page => bytes[(page - 1) * 4_096..][..4_096].fill(0),
+        }
+        std::fs::write(file.path(), bytes).expect("written");
+
+        assert_eq!(file.salvage(&file.set_aside().expect("moved")).expect(table).imported_days, 2, "{table}");
+        assert_eq!(report(&file, NOW).total.totals.earned_gwei, 18_280, "{table}");
+    }
+}
+
+#[test]
 fn a_foreign_newer_or_damaged_export_changes_nothing() {
     let (_place, own) = with_epochs(&[1]);
     let before = lasting(&own);
@@ -226,6 +315,7 @@ fn a_damaged_row_costs_only_that_row() {
         ("UPDATE fees SET fee = '{' WHERE epoch = 10", [19_080, -800], 2, 1, 1),
         ("UPDATE losses SET count = 'x' WHERE epoch = 10", [19_080, -800], 2, 2, 2),
         ("UPDATE chain SET first_epoch = 'x'", [19_080, -800], 2, 2, 0),
+        ("UPDATE chain SET first_epoch = 32769", [19_080, -800], 2, 2, 0),
         ("INSERT INTO open_epochs VALUES (10, 'x', 'x')", [19_080, -800], 2, 2, 0),
     ] {
         let (_place, file) = with_epochs(&[10, DAY + 5]);
