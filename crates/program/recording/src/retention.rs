@@ -26,6 +26,9 @@ const KEPT_BYTES: u64 = 256 << 20;
 /// How many seconds before and after the start of its slot belong to a block proposal.
 const AROUND_S: u64 = 24;
 
+/// How long after a start the node may take to learn that it has missed a block while it was down.
+const LEARNING_S: u64 = 3_600;
+
 const MISSED: &str = "missed-";
 const DOWN: &str = "down-";
 
@@ -76,7 +79,9 @@ pub(super) fn note_start(directory: &Path, now: u64) -> io::Result<()> {
 /// Deletes expired markers, and all recordings but the latest and those around a missed block.
 pub(super) fn drop_old(directory: &Path, genesis_time: u64, now: u64) -> io::Result<()> {
     drop_expired(directory, DOWN, now)?;
-    let missed = drop_expired(directory, MISSED, now)?;
+    let mut missed = drop_expired(directory, MISSED, now)?;
+    let recent = downtimes(directory).into_iter().filter(|down| now.saturating_sub(down.end) < LEARNING_S);
+    missed.extend(recent.map(|down| down.start));
 
     let files = recordings(directory)?;
     let start = |file: &PathBuf| {
@@ -175,6 +180,17 @@ mod tests {
         }
 
         assert_eq!(hours_kept(place.path(), GENESIS + 9 * HOUR), [3, 4, 5, 6, 7, 8]);
+    }
+
+    #[test]
+    fn the_recording_before_a_crash_outlasts_further_starts_for_an_hour() {
+        let place = tempfile::tempdir().expect("a directory");
+        record(place.path(), 0..1, 1);
+        note_start(place.path(), GENESIS + 3 * HOUR).expect("noted");
+        record(place.path(), 3..5, 1);
+
+        assert_eq!(hours_kept(place.path(), GENESIS + 4 * HOUR - 1), [0, 3, 4]);
+        assert_eq!(hours_kept(place.path(), GENESIS + 4 * HOUR), [3, 4]);
     }
 
     #[test]

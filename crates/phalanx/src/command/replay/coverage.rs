@@ -18,6 +18,7 @@ const SEARCHED_S: u64 = 366 * 86_400;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Coverage {
     Recorded,
+    PartlyRecorded,
     NodeDown,
     NotKept,
     Future,
@@ -27,6 +28,9 @@ impl Coverage {
     pub(super) fn text(self) -> Option<&'static str> {
         match self {
             Coverage::Recorded => None,
+            Coverage::PartlyRecorded => {
+                Some("The recording lacks a part of this slot, because the node stopped or started.")
+            }
             Coverage::NodeDown => Some(NODE_DOWN),
             Coverage::NotKept => Some(
                 "The recordings do not include this slot. Only the latest ones are kept, and those around a missed block.",
@@ -70,6 +74,7 @@ impl Search {
     /// `now` is in Unix seconds, and `None` if later recordings may exist elsewhere.
     pub(super) fn coverage(&self, downtimes: &[Range<u64>], now: Option<u64>) -> Coverage {
         match now {
+            _ if was_down(downtimes, &self.time) && self.is_recorded => Coverage::PartlyRecorded,
             _ if was_down(downtimes, &self.time) => Coverage::NodeDown,
             _ if self.is_recorded => Coverage::Recorded,
             Some(now) if now < self.time.start => Coverage::Future,
@@ -134,7 +139,8 @@ mod tests {
         let (before, during) = ([10..50, 60..120], [10..50, 125..500]);
 
         assert_eq!(search(true, 99).coverage(&before, Some(999)), Coverage::Recorded);
-        assert_eq!(search(true, 99).coverage(&during, Some(999)), Coverage::NodeDown);
+        assert_eq!(search(true, 99).coverage(&during, Some(999)), Coverage::PartlyRecorded);
+        assert_eq!(search(false, 99).coverage(&during, Some(999)), Coverage::NodeDown);
         assert_eq!(search(false, 99).coverage(&before, Some(999)), Coverage::NotKept);
         assert_eq!(
             [Some(119), Some(125), Some(156), None].map(|now| search(false, 9).coverage(&[], now)),
