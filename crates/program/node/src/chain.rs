@@ -8,6 +8,7 @@ mod done_by_peers;
 mod duties;
 mod endpoints;
 mod exits;
+mod fees;
 mod fetch;
 mod fetch_log;
 mod gloas_block;
@@ -38,7 +39,7 @@ use custody::CustodyHandle;
 use duty::beacon_nodes::Clients;
 use duty::{BeaconNodeId, Input};
 use eth::{Address, Graffiti, Slot, Spec};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use store::builder_requests::BuilderRequestStore;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
@@ -48,11 +49,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(crate) use self::builders::Builders;
+use crate::client_evidence::ClientEvidence;
 use crate::config::OptionalRequests;
-use crate::earnings::fee_check::FeeChecks;
-use crate::fees::beacon_nodes::FeeDelivery;
-use crate::fees::proposer_preferences::WithoutPreferences;
-use crate::gloas::client::ClientWatch;
 use crate::status::Status;
 
 /// Makes beacon node requests on behalf of the duty engine. Clones share their state.
@@ -109,10 +107,8 @@ pub(crate) struct ChainState {
     search: Mutex<search::SearchState>,
     endpoints: Mutex<endpoints::Findings>,
     fetches: Mutex<fetch_log::FetchLog>,
-    pub(crate) fee_delivery: FeeDelivery,
-    pub(crate) fee_checks: FeeChecks,
-    pub(crate) without_preferences: WithoutPreferences,
-    pub(crate) client: ClientWatch,
+    fees: fees::Fees,
+    client_evidence: Mutex<ClientEvidence>,
     pub(crate) progress: Arc<progress::Progress>,
     /// Receives the sightings of the cluster's validators. Set by [`ChainClient::watch`].
     engine: OnceLock<mpsc::Sender<Input>>,
@@ -146,6 +142,10 @@ impl ChainClient {
             Some(deadline) => self.config.client.until(deadline),
             None => self.config.client.clone(),
         }
+    }
+
+    pub(crate) fn client_evidence(&self) -> MutexGuard<'_, ClientEvidence> {
+        self.state.client_evidence.lock()
     }
 
     pub(crate) fn current_slot(&self) -> Slot {

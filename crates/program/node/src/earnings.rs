@@ -2,7 +2,7 @@
 
 mod block_log;
 mod execution;
-pub(crate) mod fee_check;
+mod fee_check;
 mod query;
 pub(crate) mod rebuild;
 mod summary;

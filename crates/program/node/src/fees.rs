@@ -10,8 +10,8 @@
 //! **Never here:** this module must not define file formats or verify a file's signatures. CLI commands need that code without a running
 //! node, so it belongs in `store::fees`.
 
-pub(crate) mod beacon_nodes;
-pub(crate) mod proposer_preferences;
+mod beacon_nodes;
+mod proposer_preferences;
 mod state;
 
 use std::collections::BTreeMap;

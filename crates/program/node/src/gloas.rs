@@ -2,7 +2,7 @@
 //! concurrently, and never block a duty. Those that need no running node are in `setup::gloas`.
 
 mod builders;
-pub(crate) mod client;
+mod client;
 mod schedule;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 
 use super::ChainClient;
+use super::sync_positions::{SyncPositions, next_period};
 
 /// How many epochs before its period the next sync committee is subscribed, so that beacon nodes have time to find peers in its subnets.
 const SYNC_EPOCHS_AHEAD: u64 = 4;
@@ -204,7 +205,7 @@ impl Sent {
 #[derive(Default)]
 pub(super) struct Subscriptions {
     wanted: tokio::sync::watch::Sender<Wanted>,
-    sync_positions: Mutex<super::sync_positions::SyncPositions>,
+    sync_positions: Mutex<SyncPositions>,
 }
 
 impl ChainClient {
@@ -328,12 +329,6 @@ impl ChainClient {
 fn attester(duty: &AttesterDuty, is_aggregator: bool) -> Subscription {
     let AttesterDuty { slot, validator_index, committee_index, committees_at_slot, .. } = *duty;
     Subscription::Attester { slot, validator_index, committee_index, committees_at_slot, is_aggregator }
-}
-
-/// The first epoch of the sync committee period after this epoch's.
-pub(super) fn next_period(epoch: Epoch, spec: &Spec) -> Epoch {
-    let epochs = spec.epochs_per_sync_committee_period;
-    Epoch((epoch.0 / epochs + 1) * epochs)
 }
 
 #[cfg(test)]

@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{Epoch, Spec, SyncDuty, ValidatorIndex};
 
-use super::subscriptions::next_period;
-
 /// The sync committee duties of the cluster's validators, keyed by the epoch for which they were requested. Each duty combines the
 /// committee positions from all beacon node responses for that epoch, because a single response may be incomplete.
 #[derive(Default)]
@@ -39,6 +37,12 @@ impl SyncPositions {
         }
         members.into_values().collect()
     }
+}
+
+/// The first epoch of the sync committee period after this epoch's.
+pub(super) fn next_period(epoch: Epoch, spec: &Spec) -> Epoch {
+    let epochs = spec.epochs_per_sync_committee_period;
+    Epoch((epoch.0 / epochs + 1) * epochs)
 }
 
 fn merge(members: &mut Members, duties: impl Iterator<Item = SyncDuty>) {

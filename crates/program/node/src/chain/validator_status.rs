@@ -15,7 +15,7 @@ use store::clock::unix_now;
 
 use super::ChainClient;
 use super::pace::{Effort, Pace};
-use super::subscriptions::next_period;
+use super::sync_positions::next_period;
 
 /// The chain's deposit queue is read less often the longer it is. The interval between reads is one epoch, plus one more for each multiple
 /// of this many queued deposits, up to `MAX_READ_INTERVAL`.

@@ -5,12 +5,9 @@ use std::sync::Arc;
 
 use beacon::api::payment::{Bid, Payload, PaymentKind};
 use beacon::client::AtSlot;
-use cluster::GroupKey;
-use duty::ValidatorConfig;
 use earnings::{BidPayload, Execution, Fee, FeeOutcome, HistoryFile, UnknownReason};
 use eth::{Address, Root, Slot, ValidatorIndex};
 use https::execution::Rpc;
-use parking_lot::Mutex;
 
 use super::{execution, summary};
 use crate::chain::ChainClient;
@@ -31,34 +28,6 @@ pub(crate) struct FeeCheck {
     pub(super) execution_node: Option<Rpc>,
 }
 
-#[derive(Default)]
-pub(crate) struct FeeChecks {
-    unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
-    /// The validators whose fee recipient is not the one in the cluster lock.
-    changed_fees: Mutex<BTreeMap<GroupKey, ValidatorConfig>>,
-}
-
-impl ChainClient {
-    /// Queues on-chain blocks of the cluster for the check that they paid the right address.
-    pub(crate) fn check_fees_of(&self, blocks: impl IntoIterator<Item = (Slot, Root)>) {
-        self.state.fee_checks.unchecked_blocks.lock().extend(blocks);
-    }
-
-    /// Records changed fee recipients for the later check that each block paid the right address. Also remembers each validator's previous
-    /// recipients, because a block may be checked after the address that it paid is no longer valid for new blocks.
-    pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
-        let mut known = self.state.fee_checks.changed_fees.lock();
-        for (key, mut recipients) in changed.clone() {
-            if let Some(earlier) = known.remove(&key) {
-                for (address, last) in earlier.previous_recipients {
-                    recipients.honour(address, last);
-                }
-            }
-            known.insert(key, recipients);
-        }
-    }
-}
-
 impl FeeCheck {
     /// Checks the payments of the cluster's new blocks once per slot, retrying those with missing evidence. Never returns.
     pub(crate) async fn run(self) {
@@ -66,7 +35,7 @@ impl FeeCheck {
         let mut pace = Pace::new(self.chain.clone());
         loop {
             pace.next_slot().await;
-            let new = std::mem::take(&mut *self.chain.state.fee_checks.unchecked_blocks.lock());
+            let new = self.chain.take_unchecked_blocks();
             for (slot, block) in new {
                 if !self.is_checked(slot, block).await {
                     open.entry((slot, block)).or_default();
@@ -178,17 +147,7 @@ impl FeeCheck {
     }
 
     fn recipients(&self, validator: ValidatorIndex, slot: Slot) -> Option<Vec<Address>> {
-        let config = &self.chain.config;
-        let key = *self.chain.own_indices().get(&validator)?;
-        let changed = self
-            .chain
-            .state
-            .fee_checks
-            .changed_fees
-            .lock()
-            .get(&key)
-            .map(|changed| changed.recipients_in(config.spec.epoch_of(slot)));
-        changed.or_else(|| Some(vec![*config.fee_recipients.get(&key)?]))
+        self.chain.allowed_recipients(self.chain.own_indices().get(&validator)?, slot)
     }
 
     /// Returns whether the next block builds on this bid's payload, or `None` if no beacon node has returned the next block yet.
@@ -259,6 +218,7 @@ mod tests {
     use axum::routing::get;
     use axum::{Json, Router};
     use cluster::builders::{Builder, BuilderList};
+    use duty::ValidatorConfig;
     use duty::{Duty, DutyKind, EngineEvent};
     use eth::containers::gloas::{ExecutionPayloadBid, SELF_BUILD, SignedExecutionPayloadBid};
     use eth::{Container, DomainType, Epoch, Fork, Hash32, PublicKeyBytes, SignatureBytes, signing_root};

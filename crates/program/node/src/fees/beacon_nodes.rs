@@ -1,6 +1,5 @@
 //! Sends fee recipients and builder registrations to the beacon nodes. From Gloas onwards, proposer preferences take their place.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -10,7 +9,6 @@ use cluster::GroupKey;
 use diagnosis::risk::Degradation;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 use futures::future::join_all;
-use parking_lot::Mutex;
 use qbft::Time;
 
 use crate::chain::ChainClient;
@@ -29,7 +27,7 @@ struct EndpointClaim {
 
 impl Drop for EndpointClaim {
     fn drop(&mut self) {
-        self.chain.state.fee_delivery.sending.lock().remove(&self.position);
+        self.chain.end_sending_fees(self.position);
     }
 }
 
@@ -64,13 +62,7 @@ impl EndpointClaim {
         }
         let failure =
             responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
-        let mut lacking = chain.state.fee_delivery.lacking.lock();
-        if failure.is_some() {
-            lacking.insert(position);
-        } else {
-            lacking.remove(&position);
-        }
-        chain.config.metrics.unacknowledged_fees(lacking.len());
+        chain.note_fees_acknowledged(position, failure.is_none());
         let status = &chain.config.status;
         status.note_degradation(
             Degradation::FeeRecipients(position),
@@ -90,14 +82,6 @@ impl EndpointClaim {
     }
 }
 
-/// Beacon nodes by position.
-#[derive(Default)]
-pub(crate) struct FeeDelivery {
-    sending: Mutex<BTreeSet<usize>>,
-    /// Those that have not acknowledged the latest fee recipients.
-    lacking: Mutex<BTreeSet<usize>>,
-}
-
 impl ChainClient {
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
         let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
@@ -107,14 +91,9 @@ impl ChainClient {
     /// Claims beacon nodes for sending fee recipients to them, and returns a guard for each. Skips any beacon node for which a send is
     /// already in progress. Each beacon node is claimed separately, so that a slow one does not delay the others.
     fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
-        let mut sending = self.state.fee_delivery.sending.lock();
-        let mut claims = Vec::new();
-        for position in self.config.client.positions() {
-            if sending.insert(position) {
-                claims.push(EndpointClaim { chain: self.clone(), position });
-            }
-        }
-        claims
+        let free =
+            self.config.client.positions().into_iter().filter(|position| self.begin_sending_fees(*position));
+        free.map(|position| EndpointClaim { chain: self.clone(), position }).collect()
     }
 
     /// Sends the validators' fee recipients to every beacon node, and retries failed sends for about a minute. Skips any beacon node to

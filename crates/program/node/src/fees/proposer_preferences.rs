@@ -1,6 +1,5 @@
 //! Proposer preferences (Gloas): which ones the node signs, which ones a validator client may submit, and their publication.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use beacon::EndpointFailure;
@@ -10,7 +9,6 @@ use duty::{Assignment, DutyKind, EpochDuties, PartialSet, ProposerSlot, Signed};
 use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
 };
-use parking_lot::Mutex;
 use qbft::PeerIndex;
 use store::fees::GasLimits;
 
@@ -27,15 +25,7 @@ const TIMEOUT_SLOTS: u64 = 2;
 /// the current epoch.
 const EPOCHS_AHEAD: u64 = 2;
 
-/// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
-#[derive(Default)]
-pub(crate) struct WithoutPreferences(Mutex<BTreeSet<Slot>>);
-
 impl ChainClient {
-    pub(crate) fn lacked_preferences(&self, slot: Slot) -> bool {
-        self.state.without_preferences.0.lock().contains(&slot)
-    }
-
     /// Saves fully signed proposer preferences to disk, then sends them to every beacon node. `assignments` identifies the validator for
     /// each entry of `complete`, in the same order.
     pub(crate) async fn submit_preferences(
@@ -113,19 +103,6 @@ impl ChainClient {
     /// Whether the cluster has published any proposer preferences with the same slot, validator and dependent root as `preferences`.
     pub(crate) fn has_published(&self, preferences: &ProposerPreferences) -> bool {
         self.config.preferences.preferred().published_for(preferences).is_some()
-    }
-
-    /// Remembers `slot` if the cluster has published no proposer preferences for it. Call this when requesting the slot's block.
-    ///
-    /// Without preferences, the beacon node builds a block with the wrong fee recipient, and the proposal is missed. The report of the miss
-    /// should name the missing preferences as the cause. By the time of that report the slot's preferences are pruned anyway, so their
-    /// absence has to be noted now.
-    pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
-        if self.config.preferences.preferred().latest(slot).is_none() {
-            let mut slots = self.state.without_preferences.0.lock();
-            slots.retain(|earlier| earlier.0 + 2 * self.config.spec.slots_per_epoch > slot.0);
-            slots.insert(slot);
-        }
     }
 
     /// Records which proposer preferences `peer` has signed in `set`, so that this node can detect a disagreement about the gas limit.

@@ -12,7 +12,6 @@ use duty::{DutyKind, EpochDuties};
 use eth::{
     BuilderRequestAuth, Epoch, Fork, ProposerPreferences, Slot, ValidatorIndex, ValidatorRegistration,
 };
-use parking_lot::{Mutex, MutexGuard};
 
 use crate::chain::ChainClient;
 use crate::client_evidence::{Comparison, Setting, Source};
@@ -75,17 +74,9 @@ pub(super) async fn watch(chain: &ChainClient) {
     }
 }
 
-/// What the validator client has sent of its proposer settings, preferences and builder authorisations.
-#[derive(Default)]
-pub(crate) struct ClientWatch(Mutex<crate::client_evidence::ClientEvidence>);
-
 impl ChainClient {
     pub(crate) fn has_client_sent_settings(&self) -> bool {
         self.client_evidence().has_sent_settings
-    }
-
-    pub(super) fn client_evidence(&self) -> MutexGuard<'_, crate::client_evidence::ClientEvidence> {
-        self.state.client.0.lock()
     }
 
     pub(crate) fn note_client_settings(&self, settings: ClientSettings) {

@@ -1,0 +1,92 @@
+//! What the tasks that send and check fee recipients share with the requests for blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::GroupKey;
+use duty::ValidatorConfig;
+use eth::{Address, Root, Slot};
+use parking_lot::Mutex;
+
+use super::ChainClient;
+
+#[derive(Default)]
+pub(super) struct Fees {
+    /// The beacon nodes, by position, to which fee recipients are being sent.
+    sending: Mutex<BTreeSet<usize>>,
+    /// The beacon nodes that have not acknowledged the latest fee recipients.
+    lacking: Mutex<BTreeSet<usize>>,
+    unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
+    /// The validators whose fee recipient is not the one in the cluster lock.
+    changed: Mutex<BTreeMap<GroupKey, ValidatorConfig>>,
+    /// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
+    without_preferences: Mutex<BTreeSet<Slot>>,
+}
+
+impl ChainClient {
+    /// Returns false if fee recipients are already being sent to this beacon node.
+    pub(crate) fn begin_sending_fees(&self, position: usize) -> bool {
+        self.state.fees.sending.lock().insert(position)
+    }
+
+    pub(crate) fn end_sending_fees(&self, position: usize) {
+        self.state.fees.sending.lock().remove(&position);
+    }
+
+    pub(crate) fn note_fees_acknowledged(&self, position: usize, is_acknowledged: bool) {
+        let mut lacking = self.state.fees.lacking.lock();
+        if is_acknowledged {
+            lacking.remove(&position);
+        } else {
+            lacking.insert(position);
+        }
+        self.config.metrics.unacknowledged_fees(lacking.len());
+    }
+
+    /// Queues on-chain blocks of the cluster for the check that they paid the right address.
+    pub(crate) fn check_fees_of(&self, blocks: impl IntoIterator<Item = (Slot, Root)>) {
+        self.state.fees.unchecked_blocks.lock().extend(blocks);
+    }
+
+    pub(crate) fn take_unchecked_blocks(&self) -> BTreeMap<Slot, Root> {
+        std::mem::take(&mut self.state.fees.unchecked_blocks.lock())
+    }
+
+    /// Records changed fee recipients for the later check that each block paid the right address. Also remembers each validator's previous
+    /// recipients, because a block may be checked after the address that it paid is no longer valid for new blocks.
+    pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
+        let mut known = self.state.fees.changed.lock();
+        for (key, mut recipients) in changed.clone() {
+            if let Some(earlier) = known.remove(&key) {
+                for (address, last) in earlier.previous_recipients {
+                    recipients.honour(address, last);
+                }
+            }
+            known.insert(key, recipients);
+        }
+    }
+
+    /// The addresses that the validator's block in `slot` may pay.
+    pub(crate) fn allowed_recipients(&self, key: &GroupKey, slot: Slot) -> Option<Vec<Address>> {
+        match self.state.fees.changed.lock().get(key) {
+            Some(changed) => Some(changed.recipients_in(self.config.spec.epoch_of(slot))),
+            None => Some(vec![*self.config.fee_recipients.get(key)?]),
+        }
+    }
+
+    /// Remembers `slot` if the cluster has published no proposer preferences for it. Call this when requesting the slot's block.
+    ///
+    /// Without preferences, the beacon node builds a block with the wrong fee recipient, and the proposal is missed. The report of the miss
+    /// should name the missing preferences as the cause. By the time of that report the slot's preferences are pruned anyway, so their
+    /// absence has to be noted now.
+    pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
+        if self.config.preferences.preferred().latest(slot).is_none() {
+            let mut slots = self.state.fees.without_preferences.lock();
+            slots.retain(|earlier| earlier.0 + 2 * self.config.spec.slots_per_epoch > slot.0);
+            slots.insert(slot);
+        }
+    }
+
+    pub(crate) fn lacked_preferences(&self, slot: Slot) -> bool {
+        self.state.fees.without_preferences.lock().contains(&slot)
+    }
+}
