@@ -15,7 +15,8 @@ use super::calendar::Date;
 use super::fees::Fee;
 use super::figures::Totals;
 use super::file::FileError;
-use super::reader::{Reader, bounds, json, number};
+use super::reader::Reader;
+use super::row::{bounds, json, number};
 
 /// The size limit of an export. Ten years of 10,000 validators take about 300 MB.
 pub const EXPORT_BYTES: usize = 512 << 20;

@@ -20,7 +20,8 @@ use super::file::{
     Added, CLUSTER, FIRST_EPOCH, FileError, HistoryFile, add_missing_tables, add_to_day, added_by, signed,
     validator_id,
 };
-use super::reader::{Reader, bounds, totals};
+use super::reader::Reader;
+use super::row::{bounds, totals};
 
 /// The size limit of one line. A day of 100,000 validators takes 6 MB.
 const LINE_BYTES: u64 = 64 << 20;

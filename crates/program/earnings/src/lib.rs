@@ -37,6 +37,7 @@ mod losses;
 mod observed;
 mod reader;
 mod received;
+mod row;
 mod rows;
 mod shared_losses;
 mod tables;

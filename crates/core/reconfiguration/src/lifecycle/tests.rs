@@ -533,5 +533,6 @@ fn a_restored_node_doubts_shares_that_peers_report_as_replaced() {
         let step = node.step(Time(0));
         assert_eq!(step.findings.restored, Some(RestoredShares::Replaced(vec![PeerIndex(1), PeerIndex(2)])));
         assert!(step.doubts_shares());
+        assert!(!step.actions.contains(&Action::PassSharesConfirmed(true)));
     }
 }
