@@ -73,7 +73,7 @@ pub(crate) fn message(body: &[u8]) -> String {
     }
 
     let Ok(ErrorBody { mut message, .. }) = serde_json::from_slice(body) else {
-        return printable(String::from_utf8_lossy(body).trim(), MESSAGE_MAX);
+        return shortened(&String::from_utf8_lossy(body));
     };
 
     // Nimbus gives its reason only here.
@@ -82,7 +82,11 @@ pub(crate) fn message(body: &[u8]) -> String {
     {
         message = format!("{message} ({})", stacktraces.join("; "));
     }
-    printable(message.trim(), MESSAGE_MAX)
+    shortened(&message)
+}
+
+fn shortened(message: &str) -> String {
+    printable(&message.trim().replace(char::is_whitespace, " "), MESSAGE_MAX)
 }
 
 /// Reads a whole response body of at most `limit` bytes, counted after decompression.

@@ -79,7 +79,7 @@ async fn an_error_message_is_one_short_printable_line() {
     let problem =
         problem_of(Router::new().route(VERSION, get(|| async { (StatusCode::BAD_GATEWAY, body) }))).await;
     let Problem::Status { message, .. } = problem else { panic!("{problem}") };
-    assert!(message.len() <= 512 && !message.contains(char::is_control), "{message}");
+    assert_eq!(message, format!(r"first \u{{1b}}[31m{}…", "x".repeat(495)));
 }
 
 fn entry(index: u64, key: PublicKeyBytes) -> Value {

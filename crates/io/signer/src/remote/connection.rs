@@ -181,7 +181,8 @@ impl HttpResponse {
     }
 
     pub(super) fn message(&self) -> String {
-        let message = error_help::printable(String::from_utf8_lossy(&self.body).trim(), MESSAGE_MAX);
+        let line = String::from_utf8_lossy(&self.body).trim().replace(char::is_whitespace, " ");
+        let message = error_help::printable(&line, MESSAGE_MAX);
         if message.is_empty() { "no reason given".to_owned() } else { message }
     }
 
