@@ -100,6 +100,7 @@ const SIBLINGS: Rule = Rule {
     places: &[
         ("store/src/", "owns the data directory"),
         ("custody/src/keystore/layout.rs", "the directories of validator clients"),
+        ("custody/src/durable.rs", "the temporary file beside the one that is replaced"),
         ("telemetry/src/logging.rs", "the log's file"),
         ("setup/src/backup/collect.rs", "the numbered deposit files"),
         ("setup/src/joining/invitee.rs", "the directory of a set-up"),

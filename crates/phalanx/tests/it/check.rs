@@ -197,15 +197,11 @@ fn a_running_node_reports_what_its_peers_see() {
     );
 
     // No peer of a test is outside, so the node's own page is served with other values.
-    let changed = |line: &str| match line.rsplit_once(' ') {
-        Some((series, _)) if series.starts_with("p2p_reachability_status") => format!("{series} 1\n"),
-        Some((series, _)) if series.starts_with("app_peerinfo_builder_api_enabled") => {
-            format!("{series} 1\n")
-        }
-        Some((series, _)) if series.starts_with("app_monitoring_readyz") => format!("{series} 15\n"),
-        _ => String::new(),
-    };
-    let page: String = get(&address, "/metrics").1.lines().map(changed).collect();
+    let mut status: Value = serde_json::from_str(&get(&address, "/status.json").1).expect("JSON");
+    status["node"]["is_reached_from_outside"] = true.into();
+    status["peers"][1]["builder_api"] = true.into();
+    status["ready"]["code"] = 15.into();
+    let page = status.to_string();
     let address = serve(move |_| HttpResponse::good(page.clone())).replace("http://", "");
     let report = Report::of_node(place.path(), &["--monitoring-address", &address]);
     report.says("port", "good", "from outside").says("clock", "wrong", "peers").says(

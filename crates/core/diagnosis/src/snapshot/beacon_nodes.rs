@@ -165,7 +165,7 @@ mod tests {
         assert!(BeaconNodes::of(&status, &peers, 0).is_none());
         status.beacon_overview = Some(overview.clone().into());
         let help = "Check its execution client and peer count, even if it reports being synced.";
-        let operator = |name, clients| json!({ "name": name, "clients": [clients] });
+        let operator = |name, main: &str, note| json!({ "name": name, "clients": [format!("{main}{note}")], "main_clients": main });
         assert_eq!(
             serde_json::to_value(BeaconNodes::of(&status, &peers, 0)).expect("JSON"),
             json!({
@@ -175,10 +175,10 @@ mod tests {
                     "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, latency 12 ms. {help}"),
                 }],
                 "operators": [
-                    operator("a", "Lighthouse + Geth (behind the chain)"),
-                    operator("b", "Lighthouse + Nethermind"),
-                    operator("c", "Lighthouse + Besu"),
-                    operator("d", "Teku + Reth"),
+                    operator("a", "Lighthouse + Geth", " (behind the chain)"),
+                    operator("b", "Lighthouse + Nethermind", ""),
+                    operator("c", "Lighthouse + Besu", ""),
+                    operator("d", "Teku + Reth", ""),
                 ],
                 "split": words::split(&overview, name),
                 "exposure": {

@@ -125,6 +125,11 @@ fn the_choice_to_gather_proofs_keeps_its_line() {
 }
 
 #[test]
+fn the_confirmation_of_restored_shares_keeps_its_line() {
+    is_written_as(&Input::SharesConfirmed(true), r#"{"shares_confirmed":true}"#, &[]);
+}
+
+#[test]
 fn a_blinded_block_and_a_query_for_the_head_keep_their_lines() {
     let (value, whole) = held_block();
     let info = FetchInfo { whole_block: Some(Arc::clone(&whole)), ..FetchInfo::default() };
