@@ -1,5 +1,6 @@
 //! Generates the flag reference page from the clap definitions. `cargo xtask flags` writes it.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use clap::{Arg, Args, Command, CommandFactory};
@@ -73,15 +74,21 @@ const SHARED: &[(&str, &str, Adds)] = &[
 
 const TABLE: &str = "\n| flag | default | description |\n|---|---|---|\n";
 
+/// A flag with the same description in this many commands is listed only once.
+const COMMON_FROM: usize = 3;
+
 fn page() -> String {
     let program = Arguments::command();
     let mut commands = Vec::new();
     collect(&program, "", &mut commands);
+    let common = common_rows(&commands);
+
     let mut page = INTRODUCTION.to_owned();
     for (name, command) in &commands {
-        write_command(name, command, &mut page);
+        write_command(name, command, &common, &mut page);
     }
-    page.push_str("\n## Shared flags\n");
+    write!(page, "\n## Shared flags\n\n### Common flags\n{TABLE}").expect("a string takes all");
+    page.extend(common.values().map(String::as_str));
     for (index, (_, title, _)) in SHARED.iter().enumerate() {
         write!(page, "\n### {title}\n{TABLE}").expect("a string takes all");
         members(index).iter().for_each(|flag| page.push_str(&row(flag)));
@@ -108,16 +115,43 @@ fn collect<'a>(command: &'a Command, name: &str, found: &mut Vec<(String, &'a Co
     }
 }
 
-fn write_command(name: &str, command: &Command, page: &mut String) {
+/// Returns the command's own flags, and the positions in `SHARED` of the groups that it takes.
+fn flags_of<'a>(name: &str, command: &'a Command) -> (Vec<&'a Arg>, Vec<usize>) {
     let has = |group: &str| command.get_groups().any(|known| known.get_id().as_str() == group);
-    let takes_all_of_run = ["check", "up", "config check"].contains(&name);
     let shared: Vec<usize> =
-        (0..SHARED.len()).filter(|index| !takes_all_of_run && has(SHARED[*index].0)).collect();
+        (0..SHARED.len()).filter(|index| !takes_all_of_run(name) && has(SHARED[*index].0)).collect();
+
     let mut elsewhere: Vec<Arg> = shared.iter().flat_map(|index| members(*index)).collect();
-    if takes_all_of_run {
+    if takes_all_of_run(name) {
         elsewhere.extend(Run::augment_args(Command::new("run")).get_arguments().cloned());
     }
     let is_shared = |flag: &Arg| elsewhere.iter().any(|other| other.get_id() == flag.get_id());
+    (command.get_arguments().filter(|flag| !is_shared(flag)).collect(), shared)
+}
+
+fn takes_all_of_run(name: &str) -> bool {
+    ["check", "up", "config check"].contains(&name)
+}
+
+/// Returns the row of each common flag, by the flag's name. If a flag has several descriptions, only the most frequent one is common.
+fn common_rows<'a>(commands: &[(String, &'a Command)]) -> BTreeMap<&'a str, String> {
+    let mut counts: BTreeMap<(&str, String), usize> = BTreeMap::new();
+    for flag in commands.iter().flat_map(|(name, command)| flags_of(name, command).0) {
+        if let Some(long) = flag.get_long() {
+            *counts.entry((long, row(flag))).or_default() += 1;
+        }
+    }
+
+    let mut frequent: Vec<_> = counts.into_iter().filter(|(_, count)| *count >= COMMON_FROM).collect();
+    frequent.sort_by_key(|(_, count)| *count);
+    frequent.into_iter().map(|(flag, _)| flag).collect()
+}
+
+fn write_command(name: &str, command: &Command, common: &BTreeMap<&str, String>, page: &mut String) {
+    let (flags, shared) = flags_of(name, command);
+    let is_common = |flag: &&Arg| flag.get_long().and_then(|long| common.get(long)) == Some(&row(flag));
+    let (common, own): (Vec<&Arg>, Vec<&Arg>) = flags.into_iter().partition(is_common);
+
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
     write!(page, "\n## phalanx {name}\n\n{}.", about.trim_end_matches('.')).expect("a string takes all");
     let is_about = |(of, _): &&(&str, &str)| name == *of || name.starts_with(&format!("{of} "));
@@ -126,21 +160,23 @@ fn write_command(name: &str, command: &Command, page: &mut String) {
             .expect("a string takes all");
     }
     page.push('\n');
-    let own: Vec<&Arg> = command.get_arguments().filter(|flag| !is_shared(flag)).collect();
     if !own.is_empty() {
         page.push_str(TABLE);
-        own.into_iter().for_each(|flag| page.push_str(&row(flag)));
+        own.iter().for_each(|flag| page.push_str(&row(flag)));
     }
     let link = |index: &usize| {
         let title = SHARED[*index].1.to_lowercase();
         format!("[{title}](#{})", title.replace(' ', "-"))
     };
-    let mut links: Vec<String> = shared.iter().map(link).collect();
-    if takes_all_of_run {
+    let names = common.iter().filter_map(|flag| flag.get_long());
+    let names = names.map(|long| format!("[`--{long}`](#common-flags)"));
+    let mut links: Vec<String> = names.chain(shared.iter().map(link)).collect();
+    if takes_all_of_run(name) {
         links.push("all [phalanx run](#phalanx-run) flags".to_owned());
     }
     if !links.is_empty() {
-        writeln!(page, "\nAlso accepts: {}.", links.join(", ")).expect("a string takes all");
+        let accepts = if own.is_empty() { "Accepts" } else { "Also accepts" };
+        writeln!(page, "\n{accepts}: {}.", links.join(", ")).expect("a string takes all");
     }
 }
 
