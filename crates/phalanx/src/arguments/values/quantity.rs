@@ -10,8 +10,8 @@ use super::text::bare;
 /// The range of plausible gas limits. A value outside it is mistyped or in the wrong unit.
 pub(crate) const GAS_LIMITS: RangeInclusive<u64> = 1_000_000..=10_000_000_000;
 
-/// A thousand years. A longer duration could overflow when added to the current time.
-const LONGEST: Duration = Duration::from_hours(1_000 * 365 * 24);
+/// The longest accepted duration, a thousand years in seconds. A longer one could overflow when added to the current time.
+const MAX_SECONDS: f64 = 3.2e10;
 
 const GWEI_PER_ETH: u64 = 1_000_000_000;
 
@@ -103,13 +103,32 @@ fn exact(text: &str, units: &Units) -> Option<u64> {
 /// Parses a positive duration: `2s`, `500ms`, `1.5m`, `1m30s`, `2 days`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let expected = || format!("{text:?} is not a duration like 2s, 500ms, 1m30s, 12h or 3d");
-
-    // A month is far more likely a mistyped minute.
-    if text.split(|character: char| !character.is_alphabetic()).any(|unit| unit == "M") {
-        return Err(expected());
+    let mut rest = bare(text);
+    let mut seconds = 0.0;
+    while !rest.is_empty() {
+        let number_ends = rest.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(expected)?;
+        let (number, after) = rest.split_at(number_ends);
+        let unit_ends = after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len());
+        let (unit, after) = after.split_at(unit_ends);
+        let number: f64 = number.trim().parse().map_err(|_| expected())?;
+        seconds += number * seconds_of(unit).ok_or_else(expected)?;
+        rest = after;
     }
-
-    let duration =
-        humantime::parse_duration(&bare(text).to_lowercase()).map_err(|_| expected())?.min(LONGEST);
+    let duration = Duration::try_from_secs_f64(seconds).map_err(|_| expected())?;
+    let duration = duration.min(Duration::from_secs_f64(MAX_SECONDS));
     if duration.is_zero() { Err(format!("{text:?}: a duration must not be zero")) } else { Ok(duration) }
+}
+
+fn seconds_of(unit: &str) -> Option<f64> {
+    Some(match unit.to_lowercase().as_str() {
+        // It could be months.
+        _ if unit == "M" => return None,
+        "ms" => 0.001,
+        "s" | "sec" | "secs" | "second" | "seconds" => 1.0,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60.0,
+        "h" | "hr" | "hrs" | "hour" | "hours" => 3600.0,
+        "d" | "day" | "days" => 86_400.0,
+        "w" | "week" | "weeks" => 604_800.0,
+        _ => return None,
+    })
 }
