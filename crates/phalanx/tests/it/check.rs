@@ -211,6 +211,21 @@ fn a_running_node_reports_what_its_peers_see() {
     );
 }
 
+#[test]
+fn a_waiting_node_is_reported_only_in_its_own_directory() {
+    let (place, address) = (node_directory(), free_address());
+    let mut command = run_in(place.path(), &beacon_node::nowhere());
+    let mut node = Running::start(command.args(["--monitoring-address", &address]));
+    node.wait_for("Waiting for a beacon node");
+
+    let is_waiting = |place: &Path| {
+        let findings = Report::of_node(place, &["--monitoring-address", &address]).findings;
+        findings.iter().any(|finding| finding.to_string().contains("still waiting for a beacon node"))
+    };
+    assert!(is_waiting(place.path()));
+    assert!(!is_waiting(foreign_directory().path()));
+}
+
 /// The flag for a beacon node on whose chain this node's validators have this status. It serves no blocks.
 fn chain_with_validators(place: &Path, status: &str) -> String {
     let lock = store::cluster_files::load_lock(&place.join("cluster-lock.json")).expect("a lock");

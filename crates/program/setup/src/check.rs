@@ -163,7 +163,9 @@ async fn query_running_node(config: &Config, membership: &Membership) -> Option<
 
     match fetch_status::<diagnosis::NodeStatus>(address).await {
         Ok(status) if status.node.name == *own_name => Some(RunningNode { status, starting_title: None }),
-        Err(monitoring::Error::Waiting { .. }) => Some(RunningNode::waiting(fetch_title(address).await)),
+        Err(monitoring::Error::Waiting { .. }) if monitoring::is_called(address, own_name).await => {
+            Some(RunningNode::waiting(fetch_title(address).await))
+        }
         _ => None,
     }
 }

@@ -59,6 +59,12 @@ pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 
+/// Whether the node at `address` is called `name`. A node that has no status yet tells that only in its metrics' labels.
+pub(crate) async fn is_called(address: SocketAddr, name: &str) -> bool {
+    let page = web::get_at(address, "/metrics", STATUS_MAX).await;
+    page.is_ok_and(|page| String::from_utf8_lossy(&page).contains(&format!("cluster_peer=\"{name}\"")))
+}
+
 /// Fetches the status headline ("Starting: ...") that the node at `address` serves while it waits for the first epoch in which its new key
 /// shares may sign. Returns `None` if the node is unreachable or is not waiting.
 pub async fn fetch_title(address: SocketAddr) -> Option<String> {
