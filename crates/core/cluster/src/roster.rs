@@ -59,17 +59,19 @@ impl Roster {
 
     /// Shortens each full name in `text` to the form `anna (operator 2)`, for screens and alerts.
     pub fn nicknames_first(&self, text: &str) -> String {
-        self.replace_names(text, |name| {
-            // "operator 1 (operator 2)" would read as operator 1.
-            let nickname =
-                name.chosen_name().filter(|nickname| !nickname.to_lowercase().contains("operator"))?;
-            Some(format!("{nickname} ({})", OperatorName::at(name.position())))
-        })
+        self.replace_names(text, nickname_first)
     }
 
-    /// Shortens each full name in `text` to the [`person`](Self::person), for screens that cover several clusters.
+    /// Shortens each name in `text`, full or with its nickname first, to the [`person`](Self::person), for screens that cover several
+    /// clusters.
     pub fn by_person(&self, text: &str) -> String {
-        self.replace_names(text, |name| Some(self.person(name.position())))
+        let mut text = self.replace_names(text, |name| Some(self.person(name.position())));
+        for name in &self.0 {
+            if let Some(short) = nickname_first(name) {
+                text = text.replace(&short, &self.person(name.position()));
+            }
+        }
+        text
     }
 
     /// A node sends each text once, with full names. This replaces those exact names, and knows nothing of the words around them.
@@ -86,6 +88,12 @@ impl Roster {
         }
         text
     }
+}
+
+fn nickname_first(name: &OperatorName) -> Option<String> {
+    // "operator 1 (operator 2)" would read as operator 1.
+    let nickname = name.chosen_name().filter(|nickname| !nickname.to_lowercase().contains("operator"))?;
+    Some(format!("{nickname} ({})", OperatorName::at(name.position())))
 }
 
 fn capitalized(name: &str) -> String {
@@ -135,6 +143,10 @@ mod tests {
         assert_eq!(
             roster.by_person("Operator 0 (anna, key0) and Operator 1 (key1) fail. Ask operator 2 (ben, key2), not operator 10."),
             "anna and Operator 1 fail. Ask operator 2, not operator 10."
+        );
+        assert_eq!(
+            roster.by_person("anna (operator 0) and ben (operator 2) fail."),
+            "anna and operator 2 fail."
         );
     }
 }

@@ -114,6 +114,7 @@ impl Probes {
         let roster = node.map(|node| node.status.roster()).unwrap_or_default();
         for finding in &mut findings {
             finding.help = roster.nicknames_first(&finding.help);
+            finding.step = roster.nicknames_first(&finding.step);
         }
         findings
     }

@@ -10,6 +10,7 @@ use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
 use cluster::Roster;
 use cluster::words::count;
+use diagnosis::NodeStatus;
 use error_help::Explanation;
 use reconfiguration::{Content, Id};
 use staking::validator_status::Named;
@@ -20,6 +21,7 @@ use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::{self, Addresses, CheckedSuggestion, Draft, Invited, Summary, fee_table};
+use crate::command::version::VERSION;
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -311,9 +313,22 @@ impl<'a> EarlierWork<'a> {
 
 /// Rejects an operator number that refers to different people in different clusters. Each cluster orders its operators differently.
 fn require_unambiguous(operator: &Operator, choice: &FleetChoice) -> anyhow::Result<()> {
-    match operator {
-        Operator::Number(number) => require_one_person(usize::from(*number), &status::rosters(choice)?),
-        Operator::Name(_) => Ok(()),
+    let running = status::running(choice)?;
+    require_this_release(&running)?;
+
+    let Operator::Number(number) = operator else { return Ok(()) };
+    let rosters = running.into_iter().map(|(name, status)| (name, status.roster())).collect();
+    require_one_person(usize::from(*number), &rosters)
+}
+
+/// A node that has not restarted since an upgrade may not report its peers' nicknames, and those tell people apart across clusters.
+fn require_this_release(running: &BTreeMap<String, NodeStatus>) -> anyhow::Result<()> {
+    match running.iter().find(|(_, status)| status.node.version != VERSION) {
+        Some((name, _)) if running.len() > 1 => bail!(
+            Explanation::new(format!("nothing was changed: the node of {name} runs another release than this command"))
+                .help("Run `phalanx fleet restart`, or select one cluster with --clusters and give the operator's number")
+        ),
+        _ => Ok(()),
     }
 }
 
@@ -550,6 +565,24 @@ fn decide(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_operator_is_named_in_several_clusters_only_if_their_nodes_run_this_release() {
+        let check = |versions: &[&str]| {
+            let cluster = |(at, version): (usize, &&str)| {
+                let mut status = NodeStatus::default();
+                status.node.version = (*version).to_owned();
+                (format!("pool-{at}"), status)
+            };
+            require_this_release(&versions.iter().enumerate().map(cluster).collect())
+                .map_err(|error| error.to_string())
+        };
+
+        assert_eq!(check(&[VERSION, VERSION]), Ok(()));
+        assert_eq!(check(&["0.8.0"]), Ok(()));
+        let rejection = check(&[VERSION, "0.8.0"]).expect_err("its nicknames are unknown");
+        assert!(rejection.contains("the node of pool-1 runs another release"), "{rejection}");
+    }
 
     #[test]
     fn a_number_is_refused_if_it_means_different_people() {

@@ -136,10 +136,10 @@ pub(super) fn json_at(member: &Member, words: &[impl AsRef<OsStr>], input: &str)
 }
 
 pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
-    let operators = status::rosters(&flags.choice)?;
+    let running = status::running(&flags.choice)?;
     let rows = each(flags, CHECKS_AT_ONCE, |member| {
         let details = json_at(member, &["check"], "")?;
-        let roster = operators.get(&member.name).cloned().unwrap_or_default();
+        let roster = running.get(&member.name).map(diagnosis::NodeStatus::roster).unwrap_or_default();
         let graded = |verdict: &str| -> Vec<Cause> {
             let findings =
                 details.as_array().into_iter().flatten().filter(|finding| finding["verdict"] == verdict);

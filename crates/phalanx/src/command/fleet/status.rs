@@ -160,14 +160,10 @@ fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>
     Ok(responses)
 }
 
-pub(super) fn rosters(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Roster>> {
-    let mut all = BTreeMap::new();
-    for (name, response) in query_all(choice)? {
-        if let Ok((status, _)) = response {
-            all.insert(name, status.roster());
-        }
-    }
-    Ok(all)
+/// The statuses of the nodes that are running, by cluster.
+pub(super) fn running(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, NodeStatus>> {
+    let responses = query_all(choice)?.into_iter();
+    Ok(responses.filter_map(|(name, response)| Some((name, response.ok()?.0))).collect())
 }
 
 pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
