@@ -7,6 +7,7 @@ mod imports;
 mod join;
 mod membership;
 mod newcomers;
+mod operators;
 mod outcome;
 mod restart;
 mod rows;

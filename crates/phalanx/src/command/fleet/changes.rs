@@ -8,20 +8,18 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
-use cluster::Roster;
 use cluster::words::count;
-use diagnosis::NodeStatus;
 use error_help::Explanation;
 use reconfiguration::{Content, Id};
 use staking::validator_status::Named;
 
+use super::operators::require_unambiguous;
 use super::outcome::{Answer, InCluster, Outcome};
-use super::{imports, newcomers, rows, screen, status};
+use super::{imports, newcomers, rows, screen};
 use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
 use crate::command::changes::exit_files::{self, Next, Progress};
 use crate::command::changes::{self, Addresses, CheckedSuggestion, Draft, Invited, Summary, fee_table};
-use crate::command::version::VERSION;
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -311,46 +309,6 @@ impl<'a> EarlierWork<'a> {
     }
 }
 
-/// Rejects an operator number that refers to different people in different clusters. Each cluster orders its operators differently.
-fn require_unambiguous(operator: &Operator, choice: &FleetChoice) -> anyhow::Result<()> {
-    let running = status::running(choice)?;
-    require_this_release(&running)?;
-
-    let Operator::Number(number) = operator else { return Ok(()) };
-    let rosters = running.into_iter().map(|(name, status)| (name, status.roster())).collect();
-    require_one_person(usize::from(*number), &rosters)
-}
-
-/// A node that has not restarted since an upgrade may not report its peers' nicknames, and those tell people apart across clusters.
-fn require_this_release(running: &BTreeMap<String, NodeStatus>) -> anyhow::Result<()> {
-    match running.iter().find(|(_, status)| status.node.version != VERSION) {
-        Some((name, _)) if running.len() > 1 => bail!(
-            Explanation::new(format!("nothing was changed: the node of {name} runs another release than this command"))
-                .help("Run `phalanx fleet restart`, or select one cluster with --clusters and give the operator's number")
-        ),
-        _ => Ok(()),
-    }
-}
-
-fn require_one_person(number: usize, clusters: &BTreeMap<String, Roster>) -> anyhow::Result<()> {
-    let known = clusters.iter().find_map(|(name, roster)| Some((name, roster.nickname(number)?)));
-    let Some((first, person)) = known else { return Ok(()) };
-    for (name, roster) in clusters {
-        let other = match roster.nickname(number) {
-            Some(other) if other != person => other,
-            None if roster.position_of(person).is_some() => "someone else",
-            _ => continue,
-        };
-        bail!(
-            Explanation::new(format!(
-                "nothing was changed: operator {number} is {person} in {first}, but {other} in {name}"
-            ))
-            .help("Use the operator's nickname, or select the clusters with --clusters")
-        );
-    }
-    Ok(())
-}
-
 fn word_for(operator: &Operator) -> String {
     match operator {
         Operator::Number(number) => number.to_string(),
@@ -560,46 +518,4 @@ fn decide(
         count(outcome.done.len(), "suggestion")
     ))?;
     Ok(outcome)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_operator_is_named_in_several_clusters_only_if_their_nodes_run_this_release() {
-        let check = |versions: &[&str]| {
-            let cluster = |(at, version): (usize, &&str)| {
-                let mut status = NodeStatus::default();
-                status.node.version = (*version).to_owned();
-                (format!("pool-{at}"), status)
-            };
-            require_this_release(&versions.iter().enumerate().map(cluster).collect())
-                .map_err(|error| error.to_string())
-        };
-
-        assert_eq!(check(&[VERSION, VERSION]), Ok(()));
-        assert_eq!(check(&["0.8.0"]), Ok(()));
-        let rejection = check(&[VERSION, "0.8.0"]).expect_err("its nicknames are unknown");
-        assert!(rejection.contains("the node of pool-1 runs another release"), "{rejection}");
-    }
-
-    #[test]
-    fn a_number_is_refused_if_it_means_different_people() {
-        let cluster = |name: &str, nicknames: [&str; 3]| {
-            let label = |(at, nickname): (usize, &&str)| {
-                cluster::OperatorName::at(at).nickname(nickname).peer_name("key")
-            };
-            (name.to_owned(), nicknames.iter().enumerate().map(label).collect::<Roster>())
-        };
-        let first = || cluster("a", ["anna", "cleo", "dara"]);
-        let check =
-            |other| require_one_person(2, &[first(), other].into()).map_err(|error| error.to_string());
-        assert_eq!(check(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
-        assert_eq!(check(cluster("b", ["anna", "", ""])), Ok(()));
-        let rejection = check(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
-        assert!(rejection.contains("operator 2 is dara in a, but cleo in b"), "{rejection}");
-        let rejection = check(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
-        assert!(rejection.contains("but someone else in b"), "{rejection}");
-    }
 }
