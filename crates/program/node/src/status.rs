@@ -35,8 +35,11 @@ impl Status {
     /// Creates the status of a node that is starting now. `needed` is the number of peers that this node needs for a consensus quorum: the
     /// quorum size minus one.
     pub(crate) fn new(needed: usize, now: Time) -> Status {
+        let mut observations = Observations::new(needed, now);
+        observations.is_confined = Some(telemetry::usage::is_confined());
+
         Status {
-            observations: Arc::new(Mutex::new(Observations::new(needed, now))),
+            observations: Arc::new(Mutex::new(observations)),
             journal: Journal::default(),
             earnings: Arc::default(),
             chain_validators: Mutex::default(),

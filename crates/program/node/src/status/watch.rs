@@ -50,7 +50,6 @@ pub(crate) async fn peers(
             state.pings =
                 readings.iter().filter_map(|(peer, read)| Some((*peer, read.round_trip?))).collect();
             state.is_reached_from_outside = host.is_reached_from_outside();
-            state.is_confined = Some(telemetry::usage::is_confined());
             // The brake mostly stops the peers too, and they are released one by one.
             state.withheld == Some(Reason::Brake)
                 || connected.iter().any(|peer| state.peers.says_unable(*peer))
