@@ -89,7 +89,8 @@ impl Cluster {
     /// The newest file of the victim's recording.
     pub(crate) fn recording(&self) -> Option<PathBuf> {
         let directory = self.ledger.with_file_name(store::names::RECORD);
-        std::fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).max()
+        let files = std::fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path());
+        files.filter(|path| path.extension().is_some_and(|end| end == "zst")).max()
     }
 
     pub(crate) fn last_log_line(&self) -> String {
