@@ -48,8 +48,9 @@ impl Observations {
             || (self.lacks_own_share(validators) && !is_loading && !may_client_sign && !self.has_signed)
     }
 
-    /// Returns true if the node may be unable to sign even though it reports ready. There are two cases:
+    /// Returns true if the node may be unable to sign even though it reports ready. There are three cases:
     ///
+    /// - The node started in this slot, so it does not vote in the slot's duties (decision 3).
     /// - The node is still holding back some proposals or attestations after startup, in case its slashing protection database was rolled
     ///   back to an older state.
     /// - The node relies on a validator client that has not signed anything yet.
@@ -69,7 +70,8 @@ impl Observations {
                 source.is_some_and(|source| source.0.saturating_add(2) < check.votes_from.0);
             slot < check.blocks_from || (is_source_too_old && epoch < check.all_from)
         });
-        awaits_signature || is_limited
+        let is_first_slot = has_duties && self.started >= Time(spec.slot_start_ns(slot));
+        awaits_signature || is_limited || is_first_slot
     }
 
     /// Returns true if the node's keystores and remote signers lack the key share of an active or exiting validator, or hold no key shares

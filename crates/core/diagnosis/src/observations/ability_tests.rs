@@ -153,6 +153,18 @@ fn the_start_limits_count_before_the_engine_has_withheld_anything() {
     }
 }
 
+#[test]
+fn a_node_is_starting_for_the_slot_in_which_it_cannot_vote() {
+    let mut observed = Observations { started: at(5).plus_ms(2_000), ..started() };
+    OWN_KEYSTORE(&mut observed);
+
+    assert!(observed.is_unproven(1, at(5).plus_ms(11_000), &spec()));
+    assert!(!observed.is_unproven(1, at(6), &spec()));
+
+    observed.history.set_validators([].into());
+    assert!(!observed.is_unproven(1, at(5).plus_ms(11_000), &spec()), "there is nothing to vote on");
+}
+
 fn report(started_slot: i64, ability: Option<Ability>, is_able: bool) -> PeerInfo {
     PeerInfo { started_at_ns: at(started_slot).0, ability, is_able: Some(is_able), ..PeerInfo::default() }
 }
