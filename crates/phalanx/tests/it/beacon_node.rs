@@ -114,10 +114,9 @@ pub(crate) fn start_locked() -> String {
     url
 }
 
-/// An address without a listener.
+/// An address without a listener. It is not an ephemeral port, which the kernel could give to another test's server.
 pub(crate) fn nowhere() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    format!("http://{}", listener.local_addr().expect("an address"))
+    format!("http://{}", devnet::run::ports::free(1).expect("a free port")[0])
 }
 
 fn serve(stream: TcpStream, world: &World) {

@@ -7,15 +7,12 @@ use reconfiguration::{Content, Newcomer};
 use store::clock::unix_now;
 
 use super::{OLD, Scene, assert_has};
-use crate::beacon_node::{HOODI, nowhere, start};
+use crate::beacon_node::{HOODI, start};
 use crate::program::{Running, finish, phalanx, run_in};
+use crate::run_ends::free_address;
 
 const NO_GAIN: &str = "A cluster of 5 tolerates 1 offline node, and is safe from slashing with up to 1 malicious node. That is the same \
      number of malicious nodes as with 4 nodes. It takes 7 nodes to tolerate 2";
-
-fn free_address() -> String {
-    nowhere().replace("http://", "").replace('/', "")
-}
 
 /// The running node of operator 0, and its beacon node.
 fn inviter(scene: &Scene, listens: bool) -> (Running, String) {
