@@ -40,6 +40,11 @@ const GUIDES: &[(&str, &str)] = &[
     ("edit", "manual-setup.md#change-a-cluster-with-phalanx-edit"),
     ("relay", "network.md#run-a-relay"),
     ("cluster", "manual-setup.md#cluster-files"),
+    ("keys list-removed", "remove-validators.md#key-shares-of-removed-validators"),
+    ("keys drop-removed", "remove-validators.md#key-shares-of-removed-validators"),
+    ("keys new-recipient", "remove-validators.md#hand-a-validator-over"),
+    ("keys export", "remove-validators.md#hand-a-validator-over"),
+    ("keys drop-former", "changing-clusters.md#old-key-shares"),
     ("keys", "keys.md"),
     ("config", "configuration.md"),
     ("slashing", "slashing-protection.md"),
@@ -72,7 +77,12 @@ const SHARED: &[(&str, &str, Adds)] = &[
     ("EditFlags", "Cluster changes", EditFlags::augment_args),
 ];
 
-const TABLE: &str = "\n| flag | default | description |\n|---|---|---|\n";
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Row {
+    name: String,
+    default: String,
+    description: String,
+}
 
 /// A flag with the same description in this many commands is listed only once.
 const COMMON_FROM: usize = 3;
@@ -87,20 +97,36 @@ fn page() -> String {
     for (name, command) in &commands {
         write_command(name, command, &common, &mut page);
     }
-    write!(page, "\n## Shared flags\n\n### Common flags\n{TABLE}").expect("a string takes all");
-    page.extend(common.values().map(String::as_str));
+    page.push_str("\n## Shared flags\n\n### Common flags\n");
+    write_table(common.into_values().collect(), &mut page);
     for (index, (_, title, _)) in SHARED.iter().enumerate() {
-        write!(page, "\n### {title}\n{TABLE}").expect("a string takes all");
-        members(index).iter().for_each(|flag| page.push_str(&row(flag)));
+        writeln!(page, "\n### {title}").expect("a string takes all");
+        write_table(members(index).iter().map(row).collect(), &mut page);
     }
     page.push_str(
         "\n## Ignored Charon flags\n\n`phalanx run` accepts these Charon flags and their variables, so that an \
          existing compose file still works.\nIt ignores each one with a warning.\n\n| flag | reason |\n|---|---|\n",
     );
-    for (name, why) in IGNORED {
-        writeln!(page, "| `--{name}` | {why} |").expect("a string takes all");
+    for flags in IGNORED.chunk_by(|(_, why), (_, next)| why == next) {
+        let names: Vec<_> = flags.iter().map(|(name, _)| format!("`--{name}`")).collect();
+        writeln!(page, "| {} | {} |", names.join(", "), flags[0].1).expect("a string takes all");
     }
     page
+}
+
+/// Leaves out the column of defaults if it would be empty.
+fn write_table(rows: Vec<Row>, page: &mut String) {
+    let has_defaults = rows.iter().any(|row| !row.default.is_empty());
+    page.push_str(if has_defaults {
+        "\n| flag | default | description |\n|---|---|---|\n"
+    } else {
+        "\n| flag | description |\n|---|---|\n"
+    });
+
+    for Row { name, default, description } in rows {
+        let default = if has_defaults { format!(" {default} |") } else { String::new() };
+        writeln!(page, "| {name} |{default} {description} |").expect("a string takes all");
+    }
 }
 
 /// Collects all leaf commands into `found`, with their full names.
@@ -134,8 +160,8 @@ fn takes_all_of_run(name: &str) -> bool {
 }
 
 /// Returns the row of each common flag, by the flag's name. If a flag has several descriptions, only the most frequent one is common.
-fn common_rows<'a>(commands: &[(String, &'a Command)]) -> BTreeMap<&'a str, String> {
-    let mut counts: BTreeMap<(&str, String), usize> = BTreeMap::new();
+fn common_rows<'a>(commands: &[(String, &'a Command)]) -> BTreeMap<&'a str, Row> {
+    let mut counts: BTreeMap<(&str, Row), usize> = BTreeMap::new();
     for flag in commands.iter().flat_map(|(name, command)| flags_of(name, command).0) {
         if let Some(long) = flag.get_long() {
             *counts.entry((long, row(flag))).or_default() += 1;
@@ -147,7 +173,7 @@ fn common_rows<'a>(commands: &[(String, &'a Command)]) -> BTreeMap<&'a str, Stri
     frequent.into_iter().map(|(flag, _)| flag).collect()
 }
 
-fn write_command(name: &str, command: &Command, common: &BTreeMap<&str, String>, page: &mut String) {
+fn write_command(name: &str, command: &Command, common: &BTreeMap<&str, Row>, page: &mut String) {
     let (flags, shared) = flags_of(name, command);
     let is_common = |flag: &&Arg| flag.get_long().and_then(|long| common.get(long)) == Some(&row(flag));
     let (common, own): (Vec<&Arg>, Vec<&Arg>) = flags.into_iter().partition(is_common);
@@ -161,8 +187,7 @@ fn write_command(name: &str, command: &Command, common: &BTreeMap<&str, String>,
     }
     page.push('\n');
     if !own.is_empty() {
-        page.push_str(TABLE);
-        own.iter().for_each(|flag| page.push_str(&row(flag)));
+        write_table(own.iter().copied().map(row).collect(), page);
     }
     let link = |index: &usize| {
         let title = SHARED[*index].1.to_lowercase();
@@ -193,8 +218,8 @@ fn members(index: usize) -> Vec<Arg> {
     flags(&SHARED[index]).into_iter().filter(is_own).collect()
 }
 
-/// Formats one flag's table row. If clap has no default value, one is taken from the help text if present.
-fn row(flag: &Arg) -> String {
+/// If clap has no default value, one is taken from the help text if present.
+fn row(flag: &Arg) -> Row {
     let name = match (flag.get_long(), flag.get_short()) {
         (Some(long), Some(short)) => format!("`--{long}`, `-{short}`"),
         (Some(long), None) => format!("`--{long}`"),
@@ -212,9 +237,9 @@ fn row(flag: &Arg) -> String {
     } else {
         given.join(",")
     };
-    let cells = [default, text.trim_end_matches('.').to_owned()]
+    let [default, description] = [default, text.trim_end_matches('.').to_owned()]
         .map(|cell| cell.replace('|', "\\|").replace('<', "\\<"));
-    format!("| {name} | {} | {} |\n", cells[0], cells[1])
+    Row { name, default, description }
 }
 
 #[test]

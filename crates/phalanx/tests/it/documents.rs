@@ -27,10 +27,26 @@ pub(crate) fn document(name: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-pub(crate) fn metrics_table() -> String {
+pub(crate) struct Metric {
+    pub(crate) name: String,
+    pub(crate) kind: String,
+    pub(crate) labels: BTreeSet<String>,
+}
+
+pub(crate) fn documented_metrics() -> Vec<Metric> {
     let text = document("monitoring.md");
-    let (_, table) = text.split_once("\n## Metrics\n").expect("the page has that section");
-    table.split("\n### ").next().unwrap_or(table).to_owned()
+    let (_, section) = text.split_once("\n### Metric names\n").expect("the page has that section");
+
+    let mut metrics = Vec::new();
+    for list in section.split("\n**").skip(1) {
+        let (kind, entries) = list.split_once("s**").expect("a title such as Gauges");
+        for entry in entries.split('`').skip(1).step_by(2) {
+            let mut words = entry.split_terminator(['{', ',', '}']).map(str::to_owned);
+            let name = words.next().expect("a name");
+            metrics.push(Metric { name, kind: kind.to_lowercase(), labels: words.collect() });
+        }
+    }
+    metrics
 }
 
 pub(crate) fn block_lines(page: &str) -> Vec<String> {
@@ -186,8 +202,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
     // Counters are registered without the end that they are shown with.
     let registered = |name: &str| name.trim_end_matches("_total").to_owned();
     let named: BTreeSet<String> = sources.split('"').filter(is_metric).map(registered).collect();
-    let text = metrics_table();
-    let rows = text.lines().filter_map(|line| line.strip_prefix("| `"));
-    let written: BTreeSet<String> = rows.filter_map(|row| row.split('`').next()).map(registered).collect();
+    let written: BTreeSet<String> =
+        documented_metrics().iter().map(|metric| registered(&metric.name)).collect();
     assert_eq!(written, named);
 }

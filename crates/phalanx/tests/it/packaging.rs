@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::documents::metrics_table;
+use crate::documents::{Metric, documented_metrics};
 use crate::help::{COMMANDS, flags};
 use crate::program::run;
 
@@ -233,15 +233,12 @@ fn the_dappnode_package_reads_restored_files_and_does_not_run_as_root() {
 
 /// Each metric as Prometheus names it, with its labels.
 fn series() -> BTreeMap<String, BTreeSet<String>> {
-    let table = metrics_table();
-    let rows = table.lines().filter(|line| line.starts_with("| `"));
-    rows.flat_map(|row| {
-        let cells: Vec<&str> = row.split('|').map(|cell| cell.trim().trim_matches('`')).collect();
-        let labels: BTreeSet<String> = words(cells[3]).map(str::to_owned).collect();
-        let suffixes: &[&str] = if cells[2] == "histogram" { &["_bucket", "_sum", "_count"] } else { &[""] };
-        suffixes.iter().map(|suffix| (format!("{}{suffix}", cells[1]), labels.clone())).collect::<Vec<_>>()
-    })
-    .collect()
+    let mut series = BTreeMap::new();
+    for Metric { name, kind, labels } in documented_metrics() {
+        let suffixes: &[&str] = if kind == "histogram" { &["_bucket", "_sum", "_count"] } else { &[""] };
+        series.extend(suffixes.iter().map(|suffix| (format!("{name}{suffix}"), labels.clone())));
+    }
+    series
 }
 
 fn check(query: &str, labels: &[&str], known: &BTreeMap<String, BTreeSet<String>>) {

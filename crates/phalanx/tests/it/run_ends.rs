@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use eth::{Epoch, Fork, ScheduledFork, Version};
 
 use crate::beacon_node::{self, HOODI};
-use crate::documents::metrics_table;
+use crate::documents::documented_metrics;
 use crate::program::{Running, Said, node_directory, phalanx, run_in};
 
 pub(crate) fn free_address() -> String {
@@ -60,7 +60,8 @@ fn a_node_starts_creates_its_ledger_once_and_ends_cleanly() {
         running.wait_for("Node started");
         assert_eq!(get(&address, "/livez"), (200, "ok".to_owned()));
         let metrics = get(&address, "/metrics").1;
-        let undocumented: Vec<_> = metrics_on(&metrics).difference(&documented_metrics()).cloned().collect();
+        let documented = documented_metrics().into_iter().map(|metric| (metric.name, metric.kind)).collect();
+        let undocumented: Vec<_> = metrics_on(&metrics).difference(&documented).cloned().collect();
         assert!(undocumented.is_empty(), "{undocumented:?}");
         assert!(metrics_on(&metrics).len() > 15, "{metrics}");
         let labelled =
@@ -116,17 +117,6 @@ fn metrics_on(page: &str) -> BTreeSet<(String, String)> {
             (if kind == "counter" { format!("{name}_total") } else { name.to_owned() }, kind.to_owned())
         })
         .collect()
-}
-
-/// The same from the table in `docs/operate/monitoring.md`.
-fn documented_metrics() -> BTreeSet<(String, String)> {
-    let text = metrics_table();
-    let rows = text.lines().filter(|line| line.starts_with("| `"));
-    rows.map(|row| {
-        let cells: Vec<&str> = row.split('|').map(|cell| cell.trim().trim_matches('`')).collect();
-        (cells[1].to_owned(), cells[2].to_owned())
-    })
-    .collect()
 }
 
 #[test]
