@@ -12,7 +12,7 @@ core="$cargo $(echo crates/basics/{eth,bls,qbft,retry} crates/core/{cluster,slas
 program_and_tests="$cargo crates"
 program="$program_and_tests $without_tests"
 # The packages contain the changelog, and some scripts type the manual's commands.
-package="$program xtask packaging Dockerfile compose.yaml docs/operate CHANGELOG.md"
+package="$program xtask packaging Dockerfile compose.yaml docs/operate :(exclude)docs/operate/dashboard.png CHANGELOG.md"
 declare -A inputs=(
   [worlds]=$core
   [determinism]=$core
