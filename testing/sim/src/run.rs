@@ -107,6 +107,9 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
         world.chain.last_justified = None;
         votes.start = votes.start.next_multiple_of(world.spec.slots_per_epoch);
     }
+    if let Some(slot) = world.end_of_forgotten_attestation() {
+        votes.start = votes.start.max(slot.0);
+    }
     world.meter = Meter::of(votes.clone());
     if let Some((routine_fault, node)) = plan.routine_fault
         && world.tolerates(routine_fault, &dead)

@@ -7,7 +7,7 @@ use duty::{
     BlockSearch, Evidence, EvidenceKind, IncludedAttestation, Input, PeerMessage, Publication, SearchResult,
     Sighting,
 };
-use eth::{AttestationData, Root, Slot, ValidatorIndex};
+use eth::{AttestationData, Epoch, Root, Slot, ValidatorIndex};
 
 use super::beacon::{Beacon, BlockReading};
 use super::chain::{block, block_root};
@@ -55,6 +55,23 @@ impl World {
     /// Whether the node looks for a second signer. Charon and Phalanx 0.8.0 do not.
     pub fn watches_chain(&self, node: usize) -> bool {
         !self.settings.unwatchful_nodes.contains(&self.nodes[node].peer)
+    }
+
+    /// The slot at which the gap check ends, if the nodes that made the chain's latest attestation have lost their records of it.
+    ///
+    /// Such nodes look like an outdated group, so they wait for two quiet epochs unless f + 1 others are signing.
+    pub(crate) fn end_of_forgotten_attestation(&self) -> Option<Slot> {
+        let end_of_grace = |epoch: Epoch| Epoch(epoch.0 + 3);
+        let on_chain = self.on_chain.attestations.values().map(|(data, _)| data.target.epoch).max()?;
+
+        let running =
+            (0..self.nodes.len()).filter(|node| self.nodes[*node].engine.is_some() && self.is_honest(*node));
+        let records = running.filter_map(|node| self.nodes[node].ledger.as_ref()?.last_attested());
+        let now = self.spec.epoch_of(self.slot());
+        let able = records.filter(|last| *last >= on_chain || now < end_of_grace(*last)).count();
+
+        let is_forgotten = able <= qbft::faults(self.settings.nodes);
+        is_forgotten.then(|| Slot(end_of_grace(on_chain).0 * self.spec.slots_per_epoch))
     }
 
     pub(super) fn ignores(&self, node: usize, input: &Input) -> bool {

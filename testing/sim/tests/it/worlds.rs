@@ -43,6 +43,15 @@ fn a_mixed_cluster_may_skip_an_old_leader_whose_connection_flaps() {
 }
 
 #[test]
+fn three_nodes_that_lost_their_records_sign_again_after_the_gap_check() {
+    let mut plan = Plan::new(428, 18).only(&[6, 10, 52, 58, 63, 66, 67, 84, 85]);
+    // The attestations of epoch 0 hold the nodes back until slot 24.
+    plan.end = 40;
+
+    assert_eq!(run(&plan, false).violation, None);
+}
+
+#[test]
 fn all_invariants_hold_with_real_signatures() {
     let mut plan = planned(5, 20);
     plan.settings.has_real_signatures = true;
