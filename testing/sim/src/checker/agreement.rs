@@ -6,7 +6,7 @@ use cluster::GroupKey;
 use duty::{Duty, DutyKind};
 use eth::{AttestationData, Checkpoint, Root, Slot};
 use qbft::{Draft, Hash, Kind, Round};
-use slashing::Request;
+use slashing::{Item, Request};
 
 use super::invariant::{Invariant, Verdict, ensure};
 use crate::world::client::ClientAction;
@@ -56,10 +56,13 @@ impl Agreement {
             Invariant::DecisionsMatchTheirDuty,
             || format!("a permit for {:?} is requested in {duty}", request.duty),
         )?;
-        let roots: BTreeMap<GroupKey, Root> =
-            request.items.iter().map(|item| (item.key, item.signing_root)).collect();
-        let known = self.decided.entry(duty).or_insert_with(|| roots.clone());
-        ensure(*known == roots, Invariant::OneDecision, || format!("{duty} has two decisions"))
+
+        // A request leaves out the validators that the node's doppelganger check still holds back. `agreed` compares the whole values.
+        let known = self.decided.entry(duty).or_default();
+        let is_same = |item: &Item| *known.entry(item.key).or_insert(item.signing_root) == item.signing_root;
+        ensure(request.items.iter().all(is_same), Invariant::OneDecision, || {
+            format!("{duty} has two decisions")
+        })
     }
 
     /// Checks that all validator clients get the same response to the same query. Duties without a permit must have a single decision too.

@@ -51,6 +51,12 @@ fn three_nodes_that_lost_their_records_sign_again_after_the_gap_check() {
     assert_eq!(run(&plan, false).violation, None);
 }
 
+/// In slot 38, the restarted node has checked only one of the two attesters.
+#[test]
+fn a_node_may_sign_for_part_of_a_decision_during_its_doppelganger_check() {
+    assert_eq!(run(&Plan::new(768, 18).only(&[1]), false).violation, None);
+}
+
 #[test]
 fn all_invariants_hold_with_real_signatures() {
     let mut plan = planned(5, 20);
