@@ -65,6 +65,8 @@ start() { # OWNER
   for file in "$home"/settings/*; do variables+=("${file##*/}=$(cat "$file")"); done
 
   cd "$home/volume"
+  # The background job opens the log too late: the caller could still read the last container's.
+  : >"$home/log"
   # shellcheck disable=SC2016
   env "${variables[@]}" setsid sh -c 'trap "stopped=1" TERM; until [ "$stopped" ]; do sh "$0" up invitation.txt; sleep 1; done' "$home/start" \
     >"$home/log" 2>&1 </dev/null &
