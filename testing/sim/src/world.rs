@@ -495,7 +495,7 @@ impl World {
         let it = &self.nodes[node];
         let Some(engine) = &it.engine else { return };
         let local = it.clock.local(self.now);
-        let deadline = engine.deadline(local);
+        let deadline = engine.deadline();
         // A clock that has just jumped forward has passed timers that the engine has not seen yet.
         if it.clock_jumped_at != Some(self.now) {
             self.checks.check_timer(node, deadline, local);

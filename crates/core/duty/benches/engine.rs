@@ -162,7 +162,7 @@ impl Cluster {
         let mut outputs = Vec::new();
         while let Some((node, input)) = self.queue.pop_front() {
             self.engines[node].step(self.now, input, &mut outputs);
-            black_box(self.engines[node].deadline(self.now));
+            black_box(self.engines[node].deadline());
             for output in outputs.drain(..) {
                 self.carry_out(node, output);
             }

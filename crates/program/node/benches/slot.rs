@@ -232,7 +232,7 @@ impl<'a> Node<'a> {
         let mut outputs = Vec::new();
         while let Some(input) = queue.pop_front() {
             self.engine.step(self.now, input, &mut outputs);
-            black_box(self.engine.deadline(self.now));
+            black_box(self.engine.deadline());
             for output in outputs.drain(..) {
                 queue.extend(self.carry_out(output));
             }

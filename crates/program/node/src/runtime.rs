@@ -202,8 +202,7 @@ impl Runtime {
             if self.parts.engine.may_stop() {
                 shutdown.cancel();
             }
-            let now = self.parts.clock.now();
-            let wake = self.parts.clock.instant(self.parts.engine.deadline(now));
+            let wake = self.parts.clock.instant(self.parts.engine.deadline());
             tokio::select! {
                 () = shutdown.cancelled() => break,
                 () = leave.cancelled(), if !is_leaving => {

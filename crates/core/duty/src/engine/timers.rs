@@ -40,29 +40,30 @@ impl EngineTimer {
 }
 
 impl Engine {
-    fn time_of(&self, timer: EngineTimer, now: Time) -> Option<Time> {
+    fn time_of(&self, timer: EngineTimer) -> Option<Time> {
+        let now = self.now;
         match timer {
             EngineTimer::Schedule => Some(self.schedule.next_event(&self.window, now)),
             EngineTimer::RollbackCheck => Some(self.rollback.deadline(now, &self.window)),
             EngineTimer::Status => self.status_due_at(),
-            EngineTimer::Review => self.beacon.review_at(now.max(self.now), &self.window),
+            EngineTimer::Review => self.beacon.review_at(now, &self.window),
             EngineTimer::Duties => Some(self.duties.deadline(&self.window)),
-            EngineTimer::PollCheckpoints => self.beacon.poll_at(now.max(self.now), &self.window),
+            EngineTimer::PollCheckpoints => self.beacon.poll_at(now, &self.window),
             EngineTimer::Selections => self.selections.deadline(),
         }
     }
 
     pub(super) fn has_fired(&self, timer: EngineTimer) -> bool {
-        self.time_of(timer, self.now).is_some_and(|at| at <= self.now)
+        self.time_of(timer).is_some_and(|at| at <= self.now)
     }
 
     /// When to call [`step`](Engine::step) with [`Input::Tick`](crate::Input::Tick) if no other input comes first. Every step can change
     /// this time. An earlier tick does no harm.
-    pub fn deadline(&self, now: Time) -> Time {
-        EngineTimer::ALL
-            .into_iter()
-            .filter_map(|timer| self.time_of(timer, now))
-            .fold(Time(i64::MAX), Time::min)
+    ///
+    /// The time counts from the last step, so it may be past. Counting from the caller's clock would skip whatever fell due in between,
+    /// such as the start of a slot with a block.
+    pub fn deadline(&self) -> Time {
+        EngineTimer::ALL.into_iter().filter_map(|timer| self.time_of(timer)).fold(Time(i64::MAX), Time::min)
     }
 
     pub(super) fn run_due_work(&mut self, out: &mut Vec<Output>) {

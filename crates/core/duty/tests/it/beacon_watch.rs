@@ -139,7 +139,7 @@ fn beacon_nodes_that_never_respond_cause_few_wake_ups_and_requests() {
     scene.learn_duties();
     let (end, mut wakes) = (scene.node.time(SLOT + 16, 0), 0);
     while scene.node.now < end {
-        scene.jump_to(scene.node.engine.deadline(scene.node.now));
+        scene.jump_to(scene.node.engine.deadline());
         scene.step(Input::SyncStatus { source: BeaconNodeId(0), status: Some(Default::default()) });
         wakes += 1;
     }
@@ -153,7 +153,21 @@ fn a_clock_that_goes_back_into_an_unreviewed_slot_causes_no_busy_loop() {
     let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.beacon_nodes = beacon_nodes);
     scene.jump_to(scene.node.time(SLOT, 500));
     scene.jump_to(scene.node.time(SLOT, -1_000));
-    assert!(scene.node.engine.deadline(scene.node.now) > scene.node.time(SLOT, 500));
+    assert!(scene.node.engine.deadline() > scene.node.time(SLOT, 500));
+}
+
+/// The node also wakes for work that does not step the engine, and may read the deadline just after a slot has started.
+#[test]
+fn the_start_of_a_slot_stays_due_until_a_step_has_seen_it() {
+    let mut scene = Scene::started(Fork::Fulu, SLOT, |_| {});
+    let start = scene.node.time(SLOT + 1, 0);
+    scene.jump_to(start.plus_ms(-1));
+
+    scene.node.now = start.plus_ms(1);
+    assert_eq!(scene.node.engine.deadline(), start);
+
+    scene.step(Input::Tick);
+    assert!(scene.node.engine.deadline() > scene.node.now);
 }
 
 #[test]

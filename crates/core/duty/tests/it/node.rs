@@ -100,7 +100,7 @@ impl Node {
             let mut outputs = Vec::new();
             self.engine.step(self.now, input, &mut outputs);
             assert_eq!(self.engine.stale_note(), None, "a cache or a note is stale at {:?}", self.now);
-            let wake = self.engine.deadline(self.now);
+            let wake = self.engine.deadline();
             assert!(wake > self.now, "at {:?} the engine wants to be woken at {wake:?}", self.now);
             for output in &outputs {
                 if let Output::Send { to: To::All, duty, draft, values, .. } = output {
@@ -124,7 +124,7 @@ impl Node {
     /// that time.
     pub(crate) fn wake_until(&mut self, end: Time, is_meant: impl Fn(&Output) -> bool) -> Option<Outputs> {
         loop {
-            let next = self.engine.deadline(self.now).max(Time(self.now.0 + 1));
+            let next = self.engine.deadline().max(Time(self.now.0 + 1));
             if next >= end {
                 self.now = end;
                 return None;

@@ -153,7 +153,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
             if scene.waiting.0.pop().is_some() {
                 scene.step(Input::FastForwarded(Err(Rejection::LedgerClosed)));
             }
-            scene.jump_to(scene.node.engine.deadline(scene.node.now));
+            scene.jump_to(scene.node.engine.deadline());
             wakes += 1;
             assert!(wakes < 40 * 40, "{peers} peers: more than forty wake-ups a slot");
         }

@@ -153,8 +153,8 @@ impl Scene {
 
     /// Wakes the engine whenever it wants to be woken, up to and including that time.
     pub(crate) fn wake_through(&mut self, end: Time) {
-        while self.node.engine.deadline(self.node.now) <= end {
-            self.jump_to(self.node.engine.deadline(self.node.now));
+        while self.node.engine.deadline() <= end {
+            self.jump_to(self.node.engine.deadline());
         }
         self.node.now = end;
     }

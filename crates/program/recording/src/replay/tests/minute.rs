@@ -157,7 +157,7 @@ impl Minute {
         let end = Time(self.spec.slot_start_ns(Slot(first.0 + SLOTS)));
         self.step(Input::Tick);
         loop {
-            let wake = self.engine.deadline(self.now);
+            let wake = self.engine.deadline();
             let next = self.events.first_key_value().map_or(end, |((at, _), _)| *at);
             if next.min(wake) >= end {
                 break;
