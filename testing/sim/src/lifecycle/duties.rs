@@ -22,7 +22,7 @@ impl World {
         let running = self.running();
         running.iter().for_each(|at| self.learn_of_slashings(*at, &running));
         let (mut attesters, mut others, mut is_live) = (Signers::new(), Signers::new(), false);
-        let mut attested = Vec::new();
+        let (mut attested, mut active) = (Vec::new(), Vec::new());
         for &at in &running {
             let (attests, shows_life) = self.sign(at);
             let (disk, side) = (&self.machines[at].disk, self.machines[at].side);
@@ -42,10 +42,13 @@ impl World {
             if attests {
                 attested.push(at);
             }
+            if attests || shows_life {
+                active.push(at);
+            }
             is_live |= is_attested || is_shown;
         }
         self.note_thresholds(&attested);
-        self.note_live_validators(&attested, is_live);
+        self.note_live_validators(&attested, &active, is_live);
 
         let cleared = attested.iter().map(|at| (*at, self.cleared(&self.machines[*at]))).collect();
         for at in running {

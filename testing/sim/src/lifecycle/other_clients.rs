@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use duty::Liveness;
-use eth::Epoch;
+use eth::{Epoch, Root};
 
 use super::invariant::Invariant;
 use super::world::{Machine, OtherClient, World};
@@ -42,26 +42,39 @@ impl World {
 
     /// Records which validators are live in this epoch, and checks that none has two signers. `attested` are the machines that have
     /// attested, and `is_cluster_live` says whether a threshold of them reach each other.
-    pub(super) fn note_live_validators(&mut self, attested: &[usize], is_cluster_live: bool) {
-        let mut signers: BTreeMap<_, Vec<&Machine>> = BTreeMap::new();
-        for machine in attested.iter().map(|at| &self.machines[*at]) {
-            for validator in self.cleared(machine) {
-                signers.entry((validator, self.shares(machine.disk.lock))).or_default().push(machine);
-            }
-        }
-        signers.retain(|_, machines| self.is_threshold(machines[0].disk.lock, machines));
-
+    ///
+    /// `active` also has the machines that signed only sync committee messages, which a beacon node may count as activity.
+    pub(super) fn note_live_validators(
+        &mut self,
+        attested: &[usize],
+        active: &[usize],
+        is_cluster_live: bool,
+    ) {
         let elsewhere = self.other_clients.iter().filter(|(_, client)| client.attests_in(self.epoch));
         let mut live: BTreeSet<usize> = elsewhere.map(|(validator, _)| *validator).collect();
-        let has_two_signers = signers.keys().any(|(validator, shares)| {
+        let has_two_signers = self.signed_by_threshold(attested).iter().any(|(validator, shares)| {
             live.contains(validator) && !self.unprotected.contains(&(*validator, *shares))
         });
 
-        live.extend(signers.keys().map(|(validator, _)| *validator).filter(|_| is_cluster_live));
+        let signed = self.signed_by_threshold(active).into_iter().map(|(validator, _)| validator);
+        live.extend(signed.filter(|_| is_cluster_live));
         self.live.insert(self.epoch, live.into_iter().map(key).collect());
         if has_two_signers {
             self.broken.get_or_insert(Invariant::OneSigner);
         }
+    }
+
+    /// The validators, each with its shares, that a threshold of these machines has cleared.
+    fn signed_by_threshold(&self, machines: &[usize]) -> Vec<(usize, Root)> {
+        let mut signers: BTreeMap<_, Vec<&Machine>> = BTreeMap::new();
+        for machine in machines.iter().map(|at| &self.machines[*at]) {
+            for validator in self.cleared(machine) {
+                signers.entry((validator, self.shares(machine.disk.lock))).or_default().push(machine);
+            }
+        }
+
+        signers.retain(|_, machines| self.is_threshold(machines[0].disk.lock, machines));
+        signers.into_keys().collect()
     }
 
     /// The shares of `lock` sign again for these validators, in a case that the manual names as a limit.
