@@ -74,6 +74,8 @@ impl World {
         if let Some((validator, last)) = imported.zip(last_epoch) {
             self.counts.imports += 1;
             self.counts.returns += u64::from(self.exporters.remove(&validator).is_some());
+            // Its owner has the full key, also if the validator was in the cluster before.
+            self.paid.remove(&validator);
             let until = Epoch(last.0 + self.random.below(5) as u64);
             self.other_clients.insert(validator, OtherClient::Previous { until });
         }

@@ -221,7 +221,7 @@ pub(super) struct World {
     pub(super) other_clients: BTreeMap<usize, OtherClient>,
     /// The validators for which ended shares sign again, because nothing showed another client at that moment.
     pub(super) unprotected: BTreeSet<(usize, Root)>,
-    /// The validators that are paid, which happens when all operators have a backup of them.
+    /// The validators that depend on the cluster's shares: owners deposit, or delete an imported key, once all operators have a backup.
     pub(super) paid: BTreeSet<usize>,
     /// For each removed validator, the operators that have exported their share.
     pub(super) exporters: BTreeMap<usize, BTreeSet<usize>>,

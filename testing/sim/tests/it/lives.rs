@@ -68,3 +68,12 @@ fn voiding_a_false_proof_brings_back_the_lock_that_adds_validators() {
         assert_eq!(run(seed, None).broken, None, "life {seed}");
     }
 }
+
+/// Three operators lose their disks before the switch. The locks of the validator's first stay are gone, but its owner has the full key.
+#[test]
+fn a_returning_validator_depends_on_the_cluster_only_after_the_next_backups() {
+    let Outcome { broken, counts, .. } = run(5_556, None);
+
+    assert_eq!(broken, None);
+    assert!(counts.returns > 0);
+}
