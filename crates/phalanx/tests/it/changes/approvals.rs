@@ -174,8 +174,8 @@ impl Scene {
     }
 
     /// Gives a node what its operator has decided earlier, so that an approval has something to spoil: a list of builders, notes
-    /// against exits, and a suggestion that waits.
-    fn give_earlier_decisions(&self, node: usize) {
+    /// against exits, and a suggestion that waits. Nodes have the same suggestion only if `suggested_at` is the same.
+    fn give_earlier_decisions(&self, node: usize, suggested_at: u64) {
         let data = DataDirectory::at(&self.node(node));
         store::builders::write(&data, &builder_list("https://present.example", 1)).expect("it is stored");
         let validators: BTreeSet<GroupKey> = self.lock().validators.iter().map(|one| one.group_key).collect();
@@ -187,7 +187,7 @@ impl Scene {
             }
         }
         let unrelated = Content::Builders(builder_list("https://unrelated.example", 2));
-        self.pool(node).store(&self.made_up(unix_now(), unrelated)).expect("it is stored");
+        self.pool(node).store(&self.made_up(suggested_at, unrelated)).expect("it is stored");
     }
 
     /// Gives a stopped node a partial exit of the first validator. A running node would find its signature wrong.
@@ -211,8 +211,9 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
     let scene = Scene::new();
     let other = Scene::new();
     let members = [("meant", &scene, 1), ("sibling", &scene, 2), ("other", &other, 1)];
+    let now = unix_now();
     for (_, cluster, node) in members {
-        cluster.give_earlier_decisions(node);
+        cluster.give_earlier_decisions(node, now);
         cluster.give_partial_exit(node);
     }
     let lock = Arc::new(scene.lock());

@@ -60,8 +60,9 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
     let validators = lock.validators.iter().map(|validator| validator.group_key.to_string()).collect();
     let (beacon, published_exits) = start_with(HOODI, validators);
     let addresses = OPERATORS.map(|_| free_address());
+    let now = unix_now();
     for node in OPERATORS {
-        scene.give_earlier_decisions(node);
+        scene.give_earlier_decisions(node, now);
     }
     scene.exchange();
     let _nodes = OPERATORS.map(|node| start(&scene, node, &beacon, &addresses));
