@@ -23,6 +23,16 @@ echo PHALANX_P2P_EXTERNAL_IP=192.0.2.1 >>.env.phalanx
 
 holds() { jq --exit-status "$1" stack.json >/dev/null || fail "$files: $1"; }
 
+# Asks ethd's own function which of the stack's volumes `ethd terminate` deletes. Compose labels those that it creates.
+# shellcheck disable=SC2034,SC2154,SC2317,SC2329
+terminated_volumes() (
+  __get_compose_project_name() { __compose_project=eth-docker; }
+  __dodocker() { jq -r '.volumes[] | if .external then .name else "\(.name)\teth-docker" end' stack.json; }
+  eval "$(sed -n '/^__project_volumes() {/,/^}/p' "$checkout/ethd")"
+  __project_volumes
+  printf '%s\n' "${__volumes[@]}"
+)
+
 # stack CORE_FILES [VARIABLE=VALUE…]: renders eth-docker's default settings with these, and checks what holds for every stack.
 stack() {
   local setting
@@ -42,8 +52,10 @@ stack() {
   holds '(.services.phalanx.environment.PHALANX_BEACON_NODE_ENDPOINTS | capture("//(?<host>[^:]+)").host) as $host |
     .services | with_entries(select(.value.networks // {} | has("default"))) |
     has("phalanx") and (has($host) or any(.[].networks.default.aliases[]?; . == $host))'
-  # These are the volumes that `ethd terminate` deletes.
-  holds '.volumes[.services.phalanx.volumes[0].source].name | test("^eth-docker_[^_]+$") | not'
+  holds '[.volumes.phalanx_data, .volumes.phalanx_passphrase | .name] == ["eth-docker_phalanx_data", "eth-docker_phalanx_passphrase"]'
+  terminated_volumes >terminated
+  grep -qx eth-docker_jwtsecret terminated || fail "$files: ethd has another way to find its volumes: see whether it would delete the node's"
+  if grep phalanx terminated; then fail "$files: ethd terminate would delete the node's volumes"; fi
 
   local variables
   mapfile -t variables < <(jq -r '.services.phalanx.environment | to_entries[] | "\(.key)=\(.value)"' stack.json)
@@ -54,8 +66,7 @@ stack() {
   echo "ok  $*"
 }
 
-grep -qF '_[^_]+$"' "$checkout/ethd" || fail "ethd has another pattern for its volumes: see whether it would delete the node's"
-for variable in $(cat .eth/*.yml | grep -oE '\$\{[A-Z0-9_]+' | cut -c3- | sort -u); do
+for variable in $(cat .eth/*.yml | grep -oE '\$\{[A-Z0-9_]+' | cut -c3- | grep -vx COMPOSE_PROJECT_NAME | sort -u); do
   grep -q "^$variable=" "$checkout/default.env" || fail "eth-docker has no variable $variable"
 done
 

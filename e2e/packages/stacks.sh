@@ -7,7 +7,7 @@ debian="docker.io iptables" conda=docker-compose in_root=ca-certificates
 . "$(dirname "$(realpath "$0")")/../lib/life/own_system.sh"
 # shellcheck source=../lib/life/engine.sh
 . "$e2e/lib/life/engine.sh"
-all_steps="restart backup new-shares"
+all_steps="restart volumes backup new-shares"
 # shellcheck source=../lib/life/steps.sh
 . "$e2e/lib/life/steps.sh"
 
@@ -16,13 +16,13 @@ command_line() { echo "docker compose exec $([ "$1" != 3 ] || echo --user 3610) 
 node_shows() { { look "$1" "$2" --json 2>/dev/null || true; } | holds "$3"; }
 into_volume() { # MACHINE VOLUME
   tar -C "$dir/made/node$1" -c . | docker_on "$1" compose run --rm -T --user 3610 --entrypoint sh "${services[$1]}" -c 'mkdir -m 700 .charon && tar -x -C .charon'
-  ln -s "engine/volumes/$1_$2/_data/.charon" "$dir/$1/.charon"
+  ln -s "engine/volumes/$2/_data/.charon" "$dir/$1/.charon"
 }
 
 with_compose() {
   cp "$project/compose.yaml" "$dir/0"
   echo "PHALANX_BEACON_NODE_ENDPOINTS=$(beacon_nodes_of 0)" >"$dir/0/.env"
-  into_volume 0 data
+  into_volume 0 0_data
 }
 # Charon's node has its settings in charon.yaml, and no ledger. Here Phalanx signs in the place of its validator client.
 after_charon() {
@@ -38,10 +38,12 @@ with_eth_docker() {
   mkdir "$dir/2/.eth"
   cp "$project/packaging/eth-docker/phalanx.yml" "$dir/2/compose.yaml"
   cp "$project/packaging/eth-docker/phalanx.env" "$dir/2/.env.phalanx"
-  printf 'NETWORK=rehearsal\nCL_NODE=%s\n' "$(beacon_nodes_of 2)" >"$dir/2/.env"
+  printf 'COMPOSE_PROJECT_NAME=eth-docker\nNETWORK=rehearsal\nCL_NODE=%s\n' "$(beacon_nodes_of 2)" >"$dir/2/.env"
   printf '#!/bin/sh\nshift && exec docker compose "$@"\n' | install /dev/stdin "$dir/2/ethd"
   type_line 2 "$(manual eth-docker.md "docker tag")"
-  into_volume 2 phalanx_data
+  type_line 2 "$(manual eth-docker.md "create eth-docker_phalanx_data")"
+  type_line 2 "$(manual eth-docker.md "create eth-docker_phalanx_passphrase")"
+  into_volume 2 eth-docker_phalanx_data
 }
 # The Config tab sets variables.
 configure_dappnode() { # BACKUP_NAME
@@ -52,7 +54,7 @@ with_dappnode() {
   grep -v '^version:' "$project/packaging/dappnode/docker-compose.yml" >"$dir/3/compose.yaml"
   docker_on 3 tag phalanx "$(docker_on 3 compose config --images)"
   configure_dappnode ""
-  into_volume 3 data
+  into_volume 3 3_data
 }
 start() { type_line "$1" "docker compose up --detach --no-build"; }
 
@@ -84,6 +86,19 @@ step_restart() {
     if docker_on "$i" compose logs | grep 'WARN.*topic="cmd"'; then echo "machine $i warns of its packaging" >&2; exit 1; fi
   done
 }
+
+# The changelog's commands move eth-docker's volumes, and then the stack is removed with all volumes that it owns.
+move_and_remove() {
+  local words commands=''
+  for words in "cmd rm --stop" "move() {" "for volume in"; do commands+=$(manual ../../CHANGELOG.md "$words")$'\n'; done
+  type_line 2 "$commands"
+  docker_on 2 compose down --volumes
+  # `ethd terminate` goes by the labels.
+  [ "$(docker_on 2 volume ls --format '{{.Name}}:{{.Labels}}' | sort | xargs)" = "eth-docker_phalanx_data: eth-docker_phalanx_passphrase:" ] ||
+    { echo "eth-docker's volumes are gone, or belong to the stack" >&2; exit 1; }
+  start 2
+}
+step_volumes() { in_its_turn 2 move_and_remove; }
 
 step_backup() {
   local file

@@ -44,9 +44,14 @@ services:
         tag: ${LOG_TAG:-}
 
 volumes:
-  # The key shares and the slashing ledger, which nobody can make again. `ethd terminate` passes over a name with an underscore.
-  phalanx_data: {}
-  phalanx_passphrase: {}
+  # The key shares and the slashing ledger, which nobody can make again. `ethd terminate` deletes all volumes that Compose has created,
+  # and others of the project too unless their name has a second underscore.
+  phalanx_data:
+    external: true
+    name: ${COMPOSE_PROJECT_NAME}_phalanx_data
+  phalanx_passphrase:
+    external: true
+    name: ${COMPOSE_PROJECT_NAME}_phalanx_passphrase
 
 networks:
   default:
