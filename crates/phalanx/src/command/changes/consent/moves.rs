@@ -29,7 +29,8 @@ const SMALL_CLUSTER_PAUSES: &str =
 
 const NEVER_RUN_THE_ORIGINALS: &str = "THE ORIGINAL KEYS MUST NEVER RUN AGAIN. If you use a validator client or remote signer, it will need the new keystores.";
 
-const KEYS_STAY_ON_DISK: &str = "Your node keeps a copy of the full keys until the change has ended. Keep the original keystores until the validators attest.";
+const KEYS_STAY_ON_DISK: &str = "Your node keeps a copy of the full keys until the change has ended. Keep the original keystores until the \
+     validators attest and every operator has a new backup.";
 
 impl CheckedChange {
     pub(in crate::command::changes) fn of_removal(
