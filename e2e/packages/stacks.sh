@@ -41,7 +41,8 @@ with_eth_docker() {
   printf 'COMPOSE_PROJECT_NAME=eth-docker\nNETWORK=rehearsal\nCL_NODE=%s\n' "$(beacon_nodes_of 2)" >"$dir/2/.env"
   printf '#!/bin/sh\nshift && exec docker compose "$@"\n' | install /dev/stdin "$dir/2/ethd"
   type_line 2 "$(manual eth-docker.md "docker tag")"
-  type_line 2 "$(manual eth-docker.md "create eth-docker_phalanx_data")"
+  # The step `volumes` needs one that belongs to the stack.
+  docker_on 2 volume create --label com.docker.compose.project=eth-docker eth-docker_phalanx_data >/dev/null
   type_line 2 "$(manual eth-docker.md "create eth-docker_phalanx_passphrase")"
   into_volume 2 eth-docker_phalanx_data
 }
@@ -87,18 +88,24 @@ step_restart() {
   done
 }
 
-# The changelog's commands move eth-docker's volumes, and then the stack is removed with all volumes that it owns.
-move_and_remove() {
-  local words commands=''
-  for words in "cmd rm --stop" "move() {" "for volume in"; do commands+=$(manual ../../CHANGELOG.md "$words")$'\n'; done
-  type_line 2 "$commands"
+protect_and_remove() {
+  local protect="bash $project/packaging/eth-docker/protect-volumes.sh" data=eth-docker_phalanx_data
+  type_line 2 "($protect 2>&1 || true) | grep 'a container uses $data'"
+
+  # An interrupted attempt has left a file, which must not come back.
+  docker_on 2 run --rm --user 0 --volume "$data.moved:/to" --entrypoint touch phalanx:local /to/stale
+  type_line 2 "$(manual eth-docker.md "cmd rm --stop")"
+  type_line 2 "$protect"
+  [ ! -e "$dir/2/engine/volumes/$data/_data/stale" ] || { echo "files of two attempts are mixed" >&2; exit 1; }
+
   docker_on 2 compose down --volumes
   # `ethd terminate` goes by the labels.
   [ "$(docker_on 2 volume ls --format '{{.Name}}:{{.Labels}}' | sort | xargs)" = "eth-docker_phalanx_data: eth-docker_phalanx_passphrase:" ] ||
     { echo "eth-docker's volumes are gone, or belong to the stack" >&2; exit 1; }
   start 2
+  type_line 2 "$protect"
 }
-step_volumes() { in_its_turn 2 move_and_remove; }
+step_volumes() { in_its_turn 2 protect_and_remove; }
 
 step_backup() {
   local file
